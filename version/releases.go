@@ -62,7 +62,7 @@ func Releases() []ReleaseRow {
 			API:        Span{1, 1},
 			Entrypoint: Span{1, 1},
 			Node:       Span{1, 9},
-			Changes:    "With node version 9, a join token can have several uses.",
+			Changes:    "With node version 9, a join token can have several uses, and impaired machines are drained.",
 		},
 	}, linkedReleases()...)
 }

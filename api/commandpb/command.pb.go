@@ -8615,7 +8615,8 @@ type InstanceUpdate struct {
 	LastExitCode  int32                      `protobuf:"varint,15,opt,name=last_exit_code,json=lastExitCode,proto3" json:"last_exit_code,omitempty"`
 	EndedNap      int64                      `protobuf:"varint,460,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"` // since node version 5, as is the next
 	Sleeps        uint32                     `protobuf:"varint,461,opt,name=sleeps,proto3" json:"sleeps,omitempty"`
-	Halted        bool                       `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"` // since node version 8
+	Halted        bool                       `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"`                       // since node version 8
+	LostNames     []string                   `protobuf:"bytes,1100,rep,name=lost_names,json=lostNames,proto3" json:"lost_names,omitempty"` // since node version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8774,6 +8775,13 @@ func (x *InstanceUpdate) GetHalted() bool {
 		return x.Halted
 	}
 	return false
+}
+
+func (x *InstanceUpdate) GetLostNames() []string {
+	if x != nil {
+		return x.LostNames
+	}
+	return nil
 }
 
 // DeploymentsSleep makes deployments that are awake idle, and puts those that are idle to sleep. It does nothing if
@@ -13068,7 +13076,9 @@ type CopiesAdvance struct {
 	// down are the machines with which the cluster has no contact.
 	Down []string `protobuf:"bytes,3,rep,name=down,proto3" json:"down,omitempty"`
 	// lost are those of them that have been down for long enough for a takeover.
-	Lost          []string `protobuf:"bytes,4,rep,name=lost,proto3" json:"lost,omitempty"`
+	Lost []string `protobuf:"bytes,4,rep,name=lost,proto3" json:"lost,omitempty"`
+	// impaired has the impairments by the names of their machines, without since and overruled. Since node version 9.
+	Impaired      map[string]*machinepb.Impairment `protobuf:"bytes,5,rep,name=impaired,proto3" json:"impaired,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13127,6 +13137,13 @@ func (x *CopiesAdvance) GetDown() []string {
 func (x *CopiesAdvance) GetLost() []string {
 	if x != nil {
 		return x.Lost
+	}
+	return nil
+}
+
+func (x *CopiesAdvance) GetImpaired() map[string]*machinepb.Impairment {
+	if x != nil {
+		return x.Impaired
 	}
 	return nil
 }
@@ -13961,7 +13978,7 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x03url\x18\x04 \x01(\tR\x03url\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\"K\n" +
 	"\x0eInstanceAttach\x129\n" +
-	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\xd8\x04\n" +
+	"\binstance\x18\x01 \x01(\v2\x1d.waypoint.deployment.InstanceR\binstance\"\xf8\x04\n" +
 	"\x0eInstanceUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1b\n" +
@@ -13984,7 +14001,9 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0elast_exit_code\x18\x0f \x01(\x05R\flastExitCode\x12\x1c\n" +
 	"\tended_nap\x18\xcc\x03 \x01(\x03R\bendedNap\x12\x17\n" +
 	"\x06sleeps\x18\xcd\x03 \x01(\rR\x06sleeps\x12\x17\n" +
-	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"\x9b\x01\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\x12\x1e\n" +
+	"\n" +
+	"lost_names\x18\xcc\b \x03(\tR\tlostNames\"\x9b\x01\n" +
 	"\x10DeploymentsSleep\x12O\n" +
 	"\vdeployments\x18\x01 \x03(\v2-.waypoint.command.DeploymentsSleep.DeploymentR\vdeployments\x1a6\n" +
 	"\n" +
@@ -14292,12 +14311,16 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x15CopiesDeleteSnapshots\x12A\n" +
 	"\arequest\x18\x01 \x01(\v2'.waypoint.copies.DeleteSnapshotsRequestR\arequest\"H\n" +
 	"\fCopiesRemove\x128\n" +
-	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.RemoveRequestR\arequest\"o\n" +
+	"\arequest\x18\x01 \x01(\v2\x1e.waypoint.copies.RemoveRequestR\arequest\"\x95\x02\n" +
 	"\rCopiesAdvance\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04down\x18\x03 \x03(\tR\x04down\x12\x12\n" +
-	"\x04lost\x18\x04 \x03(\tR\x04lostB\x18Z\x16waypoint/api/commandpbb\x06proto3"
+	"\x04lost\x18\x04 \x03(\tR\x04lost\x12I\n" +
+	"\bimpaired\x18\x05 \x03(\v2-.waypoint.command.CopiesAdvance.ImpairedEntryR\bimpaired\x1aY\n" +
+	"\rImpairedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.waypoint.machine.ImpairmentR\x05value:\x028\x01B\x18Z\x16waypoint/api/commandpbb\x06proto3"
 
 var (
 	file_api_commandpb_command_proto_rawDescOnce sync.Once
@@ -14312,7 +14335,7 @@ func file_api_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_api_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 184)
+var file_api_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 185)
 var file_api_commandpb_command_proto_goTypes = []any{
 	(AuthorityStep_Step)(0),                 // 0: waypoint.command.AuthorityStep.Step
 	(*Entry)(nil),                           // 1: waypoint.command.Entry
@@ -14499,110 +14522,112 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*RestartGrant_Instance)(nil),           // 182: waypoint.command.RestartGrant.Instance
 	nil,                                     // 183: waypoint.command.MachineReport.InstanceMemoryEntry
 	nil,                                     // 184: waypoint.command.CheckpointRecord.RoundsEntry
-	(*deploymentpb.Fence)(nil),              // 185: waypoint.deployment.Fence
-	(*checkpointpb.Volume)(nil),             // 186: waypoint.checkpoint.Volume
-	(*checkpointpb.FinishRequest)(nil),      // 187: waypoint.checkpoint.FinishRequest
-	(*checkpointpb.LeaveOutRequest)(nil),    // 188: waypoint.checkpoint.LeaveOutRequest
-	(*outdatedpb.ReportRequest)(nil),        // 189: waypoint.outdated.ReportRequest
-	(*outdatedpb.ConfigureRequest)(nil),     // 190: waypoint.outdated.ConfigureRequest
-	(*catalogpb.ChooseRequest)(nil),         // 191: waypoint.catalog.ChooseRequest
-	(*catalogpb.ReportRequest)(nil),         // 192: waypoint.catalog.ReportRequest
-	(*bucketpb.Settings)(nil),               // 193: waypoint.bucket.Settings
-	(*bucketpb.Schedule)(nil),               // 194: waypoint.bucket.Schedule
-	(*bucketpb.Audit)(nil),                  // 195: waypoint.bucket.Audit
-	(*journalpb.Base)(nil),                  // 196: waypoint.journal.Base
-	(*journalpb.Trouble)(nil),               // 197: waypoint.journal.Trouble
-	(*journalpb.Uploads)(nil),               // 198: waypoint.journal.Uploads
-	(*errpb.Error)(nil),                     // 199: waypoint.err.Error
-	(*lockpb.TxnResponse)(nil),              // 200: waypoint.lock.TxnResponse
-	(*authpb.Token)(nil),                    // 201: waypoint.auth.Token
-	(*projectpb.Project)(nil),               // 202: waypoint.project.Project
-	(*configpb.Variable)(nil),               // 203: waypoint.config.Variable
-	(*configpb.Policy)(nil),                 // 204: waypoint.config.Policy
-	(*deploymentpb.Build)(nil),              // 205: waypoint.deployment.Build
-	(*deploymentpb.Artifact)(nil),           // 206: waypoint.deployment.Artifact
-	(*deploymentpb.Deployment)(nil),         // 207: waypoint.deployment.Deployment
-	(*deploymentpb.Release)(nil),            // 208: waypoint.deployment.Release
-	(*jobpb.Job)(nil),                       // 209: waypoint.job.Job
-	(*hostnamepb.Hostname)(nil),             // 210: waypoint.hostname.Hostname
-	(*hostnamepb.Settings)(nil),             // 211: waypoint.hostname.Settings
-	(*databasepb.Backups)(nil),              // 212: waypoint.database.Backups
-	(*schedulepb.Run)(nil),                  // 213: waypoint.schedule.Run
-	(*notifypb.Target)(nil),                 // 214: waypoint.notify.Target
-	(*projectpb.Predecessor)(nil),           // 215: waypoint.project.Predecessor
-	(*machinepb.Machine)(nil),               // 216: waypoint.machine.Machine
-	(*machinepb.Settings)(nil),              // 217: waypoint.machine.Settings
-	(*machinepb.PatchRound)(nil),            // 218: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),                 // 219: waypoint.copies.Volume
-	(*databasepb.Database)(nil),             // 220: waypoint.database.Database
-	(*apppb.Ref)(nil),                       // 221: waypoint.app.Ref
-	(*volumepb.Schedule)(nil),               // 222: waypoint.volume.Schedule
-	(*volumepb.ReportRequest)(nil),          // 223: waypoint.volume.ReportRequest
-	(*volumepb.ForkRequest)(nil),            // 224: waypoint.volume.ForkRequest
-	(*volumepb.DropRequest)(nil),            // 225: waypoint.volume.DropRequest
-	(*volumepb.ObserveRequest)(nil),         // 226: waypoint.volume.ObserveRequest
-	(*clusterpb.Node)(nil),                  // 227: waypoint.cluster.Node
-	(*timestamppb.Timestamp)(nil),           // 228: google.protobuf.Timestamp
-	(*configpb.Change)(nil),                 // 229: waypoint.config.Change
-	(*hostnamepb.Certificate)(nil),          // 230: waypoint.hostname.Certificate
-	(*projectpb.GeneratedSecret)(nil),       // 231: waypoint.project.GeneratedSecret
-	(*authpb.Passkey)(nil),                  // 232: waypoint.auth.Passkey
-	(*projectpb.Variable)(nil),              // 233: waypoint.project.Variable
-	(*gitpb.Source)(nil),                    // 234: waypoint.git.Source
-	(*projectpb.StoredFiles)(nil),           // 235: waypoint.project.StoredFiles
-	(*projectpb.SecretUpdate)(nil),          // 236: waypoint.project.SecretUpdate
-	(*projectpb.ChangeSecretsRequest)(nil),  // 237: waypoint.project.ChangeSecretsRequest
-	(*projectpb.AllowRequest)(nil),          // 238: waypoint.project.AllowRequest
-	(*gitpb.Report)(nil),                    // 239: waypoint.git.Report
-	(*previewpb.Settings)(nil),              // 240: waypoint.preview.Settings
-	(*previewpb.PullRequest)(nil),           // 241: waypoint.preview.PullRequest
-	(*notifypb.Declined)(nil),               // 242: waypoint.notify.Declined
-	(*configpb.EarlierRef)(nil),             // 243: waypoint.config.EarlierRef
-	(*configpb.Selection)(nil),              // 244: waypoint.config.Selection
-	(*recipepb.Recipe)(nil),                 // 245: waypoint.recipe.Recipe
-	(*hostnamepb.Site)(nil),                 // 246: waypoint.hostname.Site
-	(*workspacepb.AdvanceRequest)(nil),      // 247: waypoint.workspace.AdvanceRequest
-	(*deploymentpb.Instance)(nil),           // 248: waypoint.deployment.Instance
-	(deploymentpb.InstanceState)(0),         // 249: waypoint.deployment.InstanceState
-	(deploymentpb.Phase)(0),                 // 250: waypoint.deployment.Phase
-	(*execpb.Session)(nil),                  // 251: waypoint.exec.Session
-	(*execpb.Exit)(nil),                     // 252: waypoint.exec.Exit
-	(*runnerpb.Runner)(nil),                 // 253: waypoint.runner.Runner
-	(*jobpb.Spec)(nil),                      // 254: waypoint.job.Spec
-	(*jobpb.Credential)(nil),                // 255: waypoint.job.Credential
-	(*jobpb.Stage)(nil),                     // 256: waypoint.job.Stage
-	(jobpb.State)(0),                        // 257: waypoint.job.State
-	(*jobpb.Report)(nil),                    // 258: waypoint.job.Report
-	(*durationpb.Duration)(nil),             // 259: google.protobuf.Duration
-	(*hostnamepb.Rules)(nil),                // 260: waypoint.hostname.Rules
-	(*portpb.ChangeRangesRequest)(nil),      // 261: waypoint.port.ChangeRangesRequest
-	(schedulepb.State)(0),                   // 262: waypoint.schedule.State
-	(*schedulepb.Output)(nil),               // 263: waypoint.schedule.Output
-	(*hostnamepb.DNSCheck)(nil),             // 264: waypoint.hostname.DNSCheck
-	(*hostnamepb.Challenge)(nil),            // 265: waypoint.hostname.Challenge
-	(*notifypb.Event)(nil),                  // 266: waypoint.notify.Event
-	(*notifypb.Alert)(nil),                  // 267: waypoint.notify.Alert
-	(*lockpb.TxnRequest)(nil),               // 268: waypoint.lock.TxnRequest
-	(*lockpb.Lease)(nil),                    // 269: waypoint.lock.Lease
-	(*machinepb.SetSettingsRequest)(nil),    // 270: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 271: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 272: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 273: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 274: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 275: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 276: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 277: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 278: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 279: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 280: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 281: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 282: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 283: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 284: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 285: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 286: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 287: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 288: waypoint.copies.Round
+	nil,                                     // 185: waypoint.command.CopiesAdvance.ImpairedEntry
+	(*deploymentpb.Fence)(nil),              // 186: waypoint.deployment.Fence
+	(*checkpointpb.Volume)(nil),             // 187: waypoint.checkpoint.Volume
+	(*checkpointpb.FinishRequest)(nil),      // 188: waypoint.checkpoint.FinishRequest
+	(*checkpointpb.LeaveOutRequest)(nil),    // 189: waypoint.checkpoint.LeaveOutRequest
+	(*outdatedpb.ReportRequest)(nil),        // 190: waypoint.outdated.ReportRequest
+	(*outdatedpb.ConfigureRequest)(nil),     // 191: waypoint.outdated.ConfigureRequest
+	(*catalogpb.ChooseRequest)(nil),         // 192: waypoint.catalog.ChooseRequest
+	(*catalogpb.ReportRequest)(nil),         // 193: waypoint.catalog.ReportRequest
+	(*bucketpb.Settings)(nil),               // 194: waypoint.bucket.Settings
+	(*bucketpb.Schedule)(nil),               // 195: waypoint.bucket.Schedule
+	(*bucketpb.Audit)(nil),                  // 196: waypoint.bucket.Audit
+	(*journalpb.Base)(nil),                  // 197: waypoint.journal.Base
+	(*journalpb.Trouble)(nil),               // 198: waypoint.journal.Trouble
+	(*journalpb.Uploads)(nil),               // 199: waypoint.journal.Uploads
+	(*errpb.Error)(nil),                     // 200: waypoint.err.Error
+	(*lockpb.TxnResponse)(nil),              // 201: waypoint.lock.TxnResponse
+	(*authpb.Token)(nil),                    // 202: waypoint.auth.Token
+	(*projectpb.Project)(nil),               // 203: waypoint.project.Project
+	(*configpb.Variable)(nil),               // 204: waypoint.config.Variable
+	(*configpb.Policy)(nil),                 // 205: waypoint.config.Policy
+	(*deploymentpb.Build)(nil),              // 206: waypoint.deployment.Build
+	(*deploymentpb.Artifact)(nil),           // 207: waypoint.deployment.Artifact
+	(*deploymentpb.Deployment)(nil),         // 208: waypoint.deployment.Deployment
+	(*deploymentpb.Release)(nil),            // 209: waypoint.deployment.Release
+	(*jobpb.Job)(nil),                       // 210: waypoint.job.Job
+	(*hostnamepb.Hostname)(nil),             // 211: waypoint.hostname.Hostname
+	(*hostnamepb.Settings)(nil),             // 212: waypoint.hostname.Settings
+	(*databasepb.Backups)(nil),              // 213: waypoint.database.Backups
+	(*schedulepb.Run)(nil),                  // 214: waypoint.schedule.Run
+	(*notifypb.Target)(nil),                 // 215: waypoint.notify.Target
+	(*projectpb.Predecessor)(nil),           // 216: waypoint.project.Predecessor
+	(*machinepb.Machine)(nil),               // 217: waypoint.machine.Machine
+	(*machinepb.Settings)(nil),              // 218: waypoint.machine.Settings
+	(*machinepb.PatchRound)(nil),            // 219: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),                 // 220: waypoint.copies.Volume
+	(*databasepb.Database)(nil),             // 221: waypoint.database.Database
+	(*apppb.Ref)(nil),                       // 222: waypoint.app.Ref
+	(*volumepb.Schedule)(nil),               // 223: waypoint.volume.Schedule
+	(*volumepb.ReportRequest)(nil),          // 224: waypoint.volume.ReportRequest
+	(*volumepb.ForkRequest)(nil),            // 225: waypoint.volume.ForkRequest
+	(*volumepb.DropRequest)(nil),            // 226: waypoint.volume.DropRequest
+	(*volumepb.ObserveRequest)(nil),         // 227: waypoint.volume.ObserveRequest
+	(*clusterpb.Node)(nil),                  // 228: waypoint.cluster.Node
+	(*timestamppb.Timestamp)(nil),           // 229: google.protobuf.Timestamp
+	(*configpb.Change)(nil),                 // 230: waypoint.config.Change
+	(*hostnamepb.Certificate)(nil),          // 231: waypoint.hostname.Certificate
+	(*projectpb.GeneratedSecret)(nil),       // 232: waypoint.project.GeneratedSecret
+	(*authpb.Passkey)(nil),                  // 233: waypoint.auth.Passkey
+	(*projectpb.Variable)(nil),              // 234: waypoint.project.Variable
+	(*gitpb.Source)(nil),                    // 235: waypoint.git.Source
+	(*projectpb.StoredFiles)(nil),           // 236: waypoint.project.StoredFiles
+	(*projectpb.SecretUpdate)(nil),          // 237: waypoint.project.SecretUpdate
+	(*projectpb.ChangeSecretsRequest)(nil),  // 238: waypoint.project.ChangeSecretsRequest
+	(*projectpb.AllowRequest)(nil),          // 239: waypoint.project.AllowRequest
+	(*gitpb.Report)(nil),                    // 240: waypoint.git.Report
+	(*previewpb.Settings)(nil),              // 241: waypoint.preview.Settings
+	(*previewpb.PullRequest)(nil),           // 242: waypoint.preview.PullRequest
+	(*notifypb.Declined)(nil),               // 243: waypoint.notify.Declined
+	(*configpb.EarlierRef)(nil),             // 244: waypoint.config.EarlierRef
+	(*configpb.Selection)(nil),              // 245: waypoint.config.Selection
+	(*recipepb.Recipe)(nil),                 // 246: waypoint.recipe.Recipe
+	(*hostnamepb.Site)(nil),                 // 247: waypoint.hostname.Site
+	(*workspacepb.AdvanceRequest)(nil),      // 248: waypoint.workspace.AdvanceRequest
+	(*deploymentpb.Instance)(nil),           // 249: waypoint.deployment.Instance
+	(deploymentpb.InstanceState)(0),         // 250: waypoint.deployment.InstanceState
+	(deploymentpb.Phase)(0),                 // 251: waypoint.deployment.Phase
+	(*execpb.Session)(nil),                  // 252: waypoint.exec.Session
+	(*execpb.Exit)(nil),                     // 253: waypoint.exec.Exit
+	(*runnerpb.Runner)(nil),                 // 254: waypoint.runner.Runner
+	(*jobpb.Spec)(nil),                      // 255: waypoint.job.Spec
+	(*jobpb.Credential)(nil),                // 256: waypoint.job.Credential
+	(*jobpb.Stage)(nil),                     // 257: waypoint.job.Stage
+	(jobpb.State)(0),                        // 258: waypoint.job.State
+	(*jobpb.Report)(nil),                    // 259: waypoint.job.Report
+	(*durationpb.Duration)(nil),             // 260: google.protobuf.Duration
+	(*hostnamepb.Rules)(nil),                // 261: waypoint.hostname.Rules
+	(*portpb.ChangeRangesRequest)(nil),      // 262: waypoint.port.ChangeRangesRequest
+	(schedulepb.State)(0),                   // 263: waypoint.schedule.State
+	(*schedulepb.Output)(nil),               // 264: waypoint.schedule.Output
+	(*hostnamepb.DNSCheck)(nil),             // 265: waypoint.hostname.DNSCheck
+	(*hostnamepb.Challenge)(nil),            // 266: waypoint.hostname.Challenge
+	(*notifypb.Event)(nil),                  // 267: waypoint.notify.Event
+	(*notifypb.Alert)(nil),                  // 268: waypoint.notify.Alert
+	(*lockpb.TxnRequest)(nil),               // 269: waypoint.lock.TxnRequest
+	(*lockpb.Lease)(nil),                    // 270: waypoint.lock.Lease
+	(*machinepb.SetSettingsRequest)(nil),    // 271: waypoint.machine.SetSettingsRequest
+	(*machinepb.LabelRequest)(nil),          // 272: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 273: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 274: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 275: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 276: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 277: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 278: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 279: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 280: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 281: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 282: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 283: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 284: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 285: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 286: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 287: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 288: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 289: waypoint.copies.Round
+	(*machinepb.Impairment)(nil),            // 290: waypoint.machine.Impairment
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -14766,216 +14791,218 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	158, // 158: waypoint.command.Command.machine_label:type_name -> waypoint.command.MachineLabel
 	125, // 159: waypoint.command.Command.port_ranges_change:type_name -> waypoint.command.PortRangesChange
 	126, // 160: waypoint.command.Command.ports_report:type_name -> waypoint.command.PortsReport
-	185, // 161: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
-	186, // 162: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
-	187, // 163: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
-	188, // 164: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
-	189, // 165: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
-	190, // 166: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
-	191, // 167: waypoint.command.CatalogChoose.request:type_name -> waypoint.catalog.ChooseRequest
-	192, // 168: waypoint.command.CatalogReport.request:type_name -> waypoint.catalog.ReportRequest
-	193, // 169: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
-	194, // 170: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
-	195, // 171: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
+	186, // 161: waypoint.command.CheckpointSaveVolume.fence:type_name -> waypoint.deployment.Fence
+	187, // 162: waypoint.command.CheckpointSaveVolume.volume:type_name -> waypoint.checkpoint.Volume
+	188, // 163: waypoint.command.CheckpointFinish.request:type_name -> waypoint.checkpoint.FinishRequest
+	189, // 164: waypoint.command.VolumesLeaveOut.request:type_name -> waypoint.checkpoint.LeaveOutRequest
+	190, // 165: waypoint.command.ImagesReport.request:type_name -> waypoint.outdated.ReportRequest
+	191, // 166: waypoint.command.ImagesConfigure.request:type_name -> waypoint.outdated.ConfigureRequest
+	192, // 167: waypoint.command.CatalogChoose.request:type_name -> waypoint.catalog.ChooseRequest
+	193, // 168: waypoint.command.CatalogReport.request:type_name -> waypoint.catalog.ReportRequest
+	194, // 169: waypoint.command.BucketSet.settings:type_name -> waypoint.bucket.Settings
+	195, // 170: waypoint.command.BucketSet.schedule:type_name -> waypoint.bucket.Schedule
+	196, // 171: waypoint.command.BucketReport.audit:type_name -> waypoint.bucket.Audit
 	178, // 172: waypoint.command.BucketReport.others:type_name -> waypoint.command.BucketReport.Others
-	196, // 173: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
-	197, // 174: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
-	198, // 175: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
+	197, // 173: waypoint.command.JournalBase.base:type_name -> waypoint.journal.Base
+	198, // 174: waypoint.command.JournalReport.troubles:type_name -> waypoint.journal.Trouble
+	199, // 175: waypoint.command.JournalReport.uploads:type_name -> waypoint.journal.Uploads
 	179, // 176: waypoint.command.CheckpointsAudit.findings:type_name -> waypoint.command.CheckpointsAudit.Finding
-	199, // 177: waypoint.command.Result.error:type_name -> waypoint.err.Error
+	200, // 177: waypoint.command.Result.error:type_name -> waypoint.err.Error
 	19,  // 178: waypoint.command.Result.rows:type_name -> waypoint.command.Rows
-	200, // 179: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
-	201, // 180: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
-	202, // 181: waypoint.command.Rows.project:type_name -> waypoint.project.Project
-	203, // 182: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
-	204, // 183: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
-	205, // 184: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
-	206, // 185: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
-	207, // 186: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
-	208, // 187: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
-	209, // 188: waypoint.command.Rows.job:type_name -> waypoint.job.Job
-	210, // 189: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
-	211, // 190: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
-	212, // 191: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
-	213, // 192: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
-	214, // 193: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
-	215, // 194: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
-	216, // 195: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
-	217, // 196: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
-	218, // 197: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
-	219, // 198: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
-	185, // 199: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
-	220, // 200: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
-	201, // 201: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
-	201, // 202: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
-	185, // 203: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
-	185, // 204: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
-	221, // 205: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
-	185, // 206: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
+	201, // 179: waypoint.command.Result.lock:type_name -> waypoint.lock.TxnResponse
+	202, // 180: waypoint.command.Rows.token:type_name -> waypoint.auth.Token
+	203, // 181: waypoint.command.Rows.project:type_name -> waypoint.project.Project
+	204, // 182: waypoint.command.Rows.variables:type_name -> waypoint.config.Variable
+	205, // 183: waypoint.command.Rows.policy:type_name -> waypoint.config.Policy
+	206, // 184: waypoint.command.Rows.build:type_name -> waypoint.deployment.Build
+	207, // 185: waypoint.command.Rows.artifact:type_name -> waypoint.deployment.Artifact
+	208, // 186: waypoint.command.Rows.deployment:type_name -> waypoint.deployment.Deployment
+	209, // 187: waypoint.command.Rows.release:type_name -> waypoint.deployment.Release
+	210, // 188: waypoint.command.Rows.job:type_name -> waypoint.job.Job
+	211, // 189: waypoint.command.Rows.hostname:type_name -> waypoint.hostname.Hostname
+	212, // 190: waypoint.command.Rows.url_settings:type_name -> waypoint.hostname.Settings
+	213, // 191: waypoint.command.Rows.database_backups:type_name -> waypoint.database.Backups
+	214, // 192: waypoint.command.Rows.schedule_run:type_name -> waypoint.schedule.Run
+	215, // 193: waypoint.command.Rows.notify_target:type_name -> waypoint.notify.Target
+	216, // 194: waypoint.command.Rows.predecessor:type_name -> waypoint.project.Predecessor
+	217, // 195: waypoint.command.Rows.machine:type_name -> waypoint.machine.Machine
+	218, // 196: waypoint.command.Rows.machine_settings:type_name -> waypoint.machine.Settings
+	219, // 197: waypoint.command.Rows.patch_round:type_name -> waypoint.machine.PatchRound
+	220, // 198: waypoint.command.Rows.copies:type_name -> waypoint.copies.Volume
+	186, // 199: waypoint.command.DatabaseApply.fence:type_name -> waypoint.deployment.Fence
+	221, // 200: waypoint.command.DatabaseApply.database:type_name -> waypoint.database.Database
+	202, // 201: waypoint.command.DatabaseApply.entrypoint_token:type_name -> waypoint.auth.Token
+	202, // 202: waypoint.command.DatabaseApply.lock_token:type_name -> waypoint.auth.Token
+	186, // 203: waypoint.command.DatabaseDelete.fence:type_name -> waypoint.deployment.Fence
+	186, // 204: waypoint.command.DatabaseReplace.fence:type_name -> waypoint.deployment.Fence
+	222, // 205: waypoint.command.VolumeConfigure.app:type_name -> waypoint.app.Ref
+	186, // 206: waypoint.command.VolumeConfigure.fence:type_name -> waypoint.deployment.Fence
 	27,  // 207: waypoint.command.VolumeConfigure.schedules:type_name -> waypoint.command.VolumeSchedule
-	222, // 208: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
-	223, // 209: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
-	224, // 210: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
-	225, // 211: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
-	226, // 212: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
-	227, // 213: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
+	223, // 208: waypoint.command.VolumeSchedule.schedule:type_name -> waypoint.volume.Schedule
+	224, // 209: waypoint.command.VolumeReport.report:type_name -> waypoint.volume.ReportRequest
+	225, // 210: waypoint.command.VolumeFork.request:type_name -> waypoint.volume.ForkRequest
+	226, // 211: waypoint.command.VolumesDrop.request:type_name -> waypoint.volume.DropRequest
+	227, // 212: waypoint.command.VolumeObserve.observation:type_name -> waypoint.volume.ObserveRequest
+	228, // 213: waypoint.command.Bootstrap.node:type_name -> waypoint.cluster.Node
 	37,  // 214: waypoint.command.Bootstrap.secrets:type_name -> waypoint.command.Secret
-	201, // 215: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
+	202, // 215: waypoint.command.Bootstrap.token:type_name -> waypoint.auth.Token
 	34,  // 216: waypoint.command.Bootstrap.authority:type_name -> waypoint.command.CA
 	34,  // 217: waypoint.command.Authority.current:type_name -> waypoint.command.CA
 	34,  // 218: waypoint.command.Authority.next:type_name -> waypoint.command.CA
 	34,  // 219: waypoint.command.Authority.older:type_name -> waypoint.command.CA
-	228, // 220: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
+	229, // 220: waypoint.command.CA.since:type_name -> google.protobuf.Timestamp
 	0,   // 221: waypoint.command.AuthorityStep.step:type_name -> waypoint.command.AuthorityStep.Step
 	34,  // 222: waypoint.command.AuthorityStep.next:type_name -> waypoint.command.CA
 	40,  // 223: waypoint.command.Reseal.values:type_name -> waypoint.command.Resealed
-	227, // 224: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
-	228, // 225: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
-	202, // 226: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
-	211, // 227: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
-	210, // 228: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
-	229, // 229: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
-	230, // 230: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
+	228, // 224: waypoint.command.Recover.node:type_name -> waypoint.cluster.Node
+	229, // 225: waypoint.command.ManifestReport.taken_at:type_name -> google.protobuf.Timestamp
+	203, // 226: waypoint.command.Restore.projects:type_name -> waypoint.project.Project
+	212, // 227: waypoint.command.Restore.url_settings:type_name -> waypoint.hostname.Settings
+	211, // 228: waypoint.command.Restore.hostnames:type_name -> waypoint.hostname.Hostname
+	230, // 229: waypoint.command.Restore.variables:type_name -> waypoint.config.Change
+	231, // 230: waypoint.command.Restore.certificates:type_name -> waypoint.hostname.Certificate
 	152, // 231: waypoint.command.Restore.counters:type_name -> waypoint.command.Counters
-	205, // 232: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
-	206, // 233: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
-	231, // 234: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
-	227, // 235: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
-	201, // 236: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
-	232, // 237: waypoint.command.PasskeyAdd.passkey:type_name -> waypoint.auth.Passkey
-	201, // 238: waypoint.command.PasskeyLogin.session:type_name -> waypoint.auth.Token
-	201, // 239: waypoint.command.InvitationAccept.session:type_name -> waypoint.auth.Token
-	232, // 240: waypoint.command.InvitationAccept.passkey:type_name -> waypoint.auth.Passkey
-	201, // 241: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
+	206, // 232: waypoint.command.Restore.builds:type_name -> waypoint.deployment.Build
+	207, // 233: waypoint.command.Restore.artifacts:type_name -> waypoint.deployment.Artifact
+	232, // 234: waypoint.command.Restore.generated_secrets:type_name -> waypoint.project.GeneratedSecret
+	228, // 235: waypoint.command.NodeUpsert.node:type_name -> waypoint.cluster.Node
+	202, // 236: waypoint.command.TokenCreate.token:type_name -> waypoint.auth.Token
+	233, // 237: waypoint.command.PasskeyAdd.passkey:type_name -> waypoint.auth.Passkey
+	202, // 238: waypoint.command.PasskeyLogin.session:type_name -> waypoint.auth.Token
+	202, // 239: waypoint.command.InvitationAccept.session:type_name -> waypoint.auth.Token
+	233, // 240: waypoint.command.InvitationAccept.passkey:type_name -> waypoint.auth.Passkey
+	202, // 241: waypoint.command.SSOLogin.token:type_name -> waypoint.auth.Token
 	180, // 242: waypoint.command.SSOLogin.generations:type_name -> waypoint.command.SSOLogin.GenerationsEntry
-	227, // 243: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
-	233, // 244: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
-	233, // 245: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
-	234, // 246: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
-	235, // 247: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
-	236, // 248: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
-	237, // 249: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
-	238, // 250: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
-	239, // 251: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
-	240, // 252: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
-	241, // 253: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
-	241, // 254: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
+	228, // 243: waypoint.command.JoinTokenUse.node:type_name -> waypoint.cluster.Node
+	234, // 244: waypoint.command.ProjectApply.variables:type_name -> waypoint.project.Variable
+	234, // 245: waypoint.command.ProjectApply.preview_variables:type_name -> waypoint.project.Variable
+	235, // 246: waypoint.command.ProjectApply.source:type_name -> waypoint.git.Source
+	236, // 247: waypoint.command.ProjectApply.files:type_name -> waypoint.project.StoredFiles
+	237, // 248: waypoint.command.SecretsUpdate.updates:type_name -> waypoint.project.SecretUpdate
+	238, // 249: waypoint.command.SecretsChange.request:type_name -> waypoint.project.ChangeSecretsRequest
+	239, // 250: waypoint.command.ProjectAllow.request:type_name -> waypoint.project.AllowRequest
+	240, // 251: waypoint.command.SourceReport.report:type_name -> waypoint.git.Report
+	241, // 252: waypoint.command.PreviewConfigure.settings:type_name -> waypoint.preview.Settings
+	242, // 253: waypoint.command.PreviewOpen.pull_request:type_name -> waypoint.preview.PullRequest
+	242, // 254: waypoint.command.PreviewReport.open:type_name -> waypoint.preview.PullRequest
 	75,  // 255: waypoint.command.PreviewReport.declined:type_name -> waypoint.command.DeclinedPullRequests
-	242, // 256: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
-	229, // 257: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
-	243, // 258: waypoint.command.ConfigRevert.values:type_name -> waypoint.config.EarlierRef
-	244, // 259: waypoint.command.ConfigErase.selection:type_name -> waypoint.config.Selection
-	204, // 260: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
-	185, // 261: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
-	245, // 262: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
-	229, // 263: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
-	236, // 264: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
-	246, // 265: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
+	243, // 256: waypoint.command.DeclinedPullRequests.all:type_name -> waypoint.notify.Declined
+	230, // 257: waypoint.command.ConfigSet.changes:type_name -> waypoint.config.Change
+	244, // 258: waypoint.command.ConfigRevert.values:type_name -> waypoint.config.EarlierRef
+	245, // 259: waypoint.command.ConfigErase.selection:type_name -> waypoint.config.Selection
+	205, // 260: waypoint.command.ConfigPolicySet.policy:type_name -> waypoint.config.Policy
+	186, // 261: waypoint.command.RecipePut.fence:type_name -> waypoint.deployment.Fence
+	246, // 262: waypoint.command.RecipePut.recipe:type_name -> waypoint.recipe.Recipe
+	230, // 263: waypoint.command.ForkCopy.variables:type_name -> waypoint.config.Change
+	237, // 264: waypoint.command.ForkCopy.secrets:type_name -> waypoint.project.SecretUpdate
+	247, // 265: waypoint.command.ForkCopy.sites:type_name -> waypoint.hostname.Site
 	84,  // 266: waypoint.command.ForkCopy.artifacts:type_name -> waypoint.command.ArtifactCopy
-	247, // 267: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
-	205, // 268: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
-	185, // 269: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
-	206, // 270: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
-	207, // 271: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
-	201, // 272: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
-	185, // 273: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
-	185, // 274: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
-	185, // 275: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
-	185, // 276: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
-	208, // 277: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
-	185, // 278: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
-	248, // 279: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
-	249, // 280: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
-	250, // 281: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
+	248, // 267: waypoint.command.RestoreAdvance.request:type_name -> waypoint.workspace.AdvanceRequest
+	206, // 268: waypoint.command.BuildCreate.build:type_name -> waypoint.deployment.Build
+	186, // 269: waypoint.command.BuildFinish.fence:type_name -> waypoint.deployment.Fence
+	207, // 270: waypoint.command.BuildFinish.artifact:type_name -> waypoint.deployment.Artifact
+	208, // 271: waypoint.command.DeploymentCreate.deployment:type_name -> waypoint.deployment.Deployment
+	202, // 272: waypoint.command.DeploymentCreate.token:type_name -> waypoint.auth.Token
+	186, // 273: waypoint.command.DeploymentStart.fence:type_name -> waypoint.deployment.Fence
+	186, // 274: waypoint.command.DeploymentFinish.fence:type_name -> waypoint.deployment.Fence
+	186, // 275: waypoint.command.DeploymentDestroy.fence:type_name -> waypoint.deployment.Fence
+	186, // 276: waypoint.command.DeploymentScale.fence:type_name -> waypoint.deployment.Fence
+	209, // 277: waypoint.command.ReleaseCreate.release:type_name -> waypoint.deployment.Release
+	186, // 278: waypoint.command.ReleaseFinish.fence:type_name -> waypoint.deployment.Fence
+	249, // 279: waypoint.command.InstanceAttach.instance:type_name -> waypoint.deployment.Instance
+	250, // 280: waypoint.command.InstanceUpdate.state:type_name -> waypoint.deployment.InstanceState
+	251, // 281: waypoint.command.InstanceUpdate.phase:type_name -> waypoint.deployment.Phase
 	181, // 282: waypoint.command.DeploymentsSleep.deployments:type_name -> waypoint.command.DeploymentsSleep.Deployment
 	182, // 283: waypoint.command.RestartGrant.instances:type_name -> waypoint.command.RestartGrant.Instance
-	251, // 284: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
-	228, // 285: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
-	252, // 286: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
-	253, // 287: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
-	185, // 288: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
-	254, // 289: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
-	255, // 290: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
-	185, // 291: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
-	256, // 292: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
-	185, // 293: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
-	257, // 294: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
-	258, // 295: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
-	185, // 296: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
-	259, // 297: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
-	221, // 298: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
-	210, // 299: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
-	221, // 300: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
-	185, // 301: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
-	210, // 302: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
-	221, // 303: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
-	221, // 304: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
-	185, // 305: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
-	260, // 306: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
-	221, // 307: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
-	259, // 308: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
-	261, // 309: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
+	252, // 284: waypoint.command.ExecStart.session:type_name -> waypoint.exec.Session
+	229, // 285: waypoint.command.ExecEnd.ended_at:type_name -> google.protobuf.Timestamp
+	253, // 286: waypoint.command.ExecEnd.exit:type_name -> waypoint.exec.Exit
+	254, // 287: waypoint.command.RunnerAttach.runner:type_name -> waypoint.runner.Runner
+	186, // 288: waypoint.command.SwarmSet.fence:type_name -> waypoint.deployment.Fence
+	255, // 289: waypoint.command.JobSubmit.spec:type_name -> waypoint.job.Spec
+	256, // 290: waypoint.command.JobAssign.credential:type_name -> waypoint.job.Credential
+	186, // 291: waypoint.command.JobStage.fence:type_name -> waypoint.deployment.Fence
+	257, // 292: waypoint.command.JobStage.stage:type_name -> waypoint.job.Stage
+	186, // 293: waypoint.command.JobFinish.fence:type_name -> waypoint.deployment.Fence
+	258, // 294: waypoint.command.JobFinish.state:type_name -> waypoint.job.State
+	259, // 295: waypoint.command.JobFinish.report:type_name -> waypoint.job.Report
+	186, // 296: waypoint.command.JobExpire.fence:type_name -> waypoint.deployment.Fence
+	260, // 297: waypoint.command.Prune.instance_age:type_name -> google.protobuf.Duration
+	222, // 298: waypoint.command.Prune.apps:type_name -> waypoint.app.Ref
+	211, // 299: waypoint.command.HostnameAdd.hostname:type_name -> waypoint.hostname.Hostname
+	222, // 300: waypoint.command.LabelsReserve.app:type_name -> waypoint.app.Ref
+	186, // 301: waypoint.command.LabelsReserve.fence:type_name -> waypoint.deployment.Fence
+	211, // 302: waypoint.command.HostnameRedirect.hostname:type_name -> waypoint.hostname.Hostname
+	222, // 303: waypoint.command.PathAdd.app:type_name -> waypoint.app.Ref
+	222, // 304: waypoint.command.RulesSet.app:type_name -> waypoint.app.Ref
+	186, // 305: waypoint.command.RulesSet.fence:type_name -> waypoint.deployment.Fence
+	261, // 306: waypoint.command.RulesSet.rules:type_name -> waypoint.hostname.Rules
+	222, // 307: waypoint.command.MaintenanceSet.app:type_name -> waypoint.app.Ref
+	260, // 308: waypoint.command.MaintenanceSet.retry_after:type_name -> google.protobuf.Duration
+	262, // 309: waypoint.command.PortRangesChange.change:type_name -> waypoint.port.ChangeRangesRequest
 	127, // 310: waypoint.command.PortsReport.ports:type_name -> waypoint.command.PortResult
-	221, // 311: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
-	228, // 312: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
-	228, // 313: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
-	221, // 314: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
-	221, // 315: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
-	262, // 316: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
-	263, // 317: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
-	211, // 318: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
-	264, // 319: waypoint.command.HostnameCheck.dns:type_name -> waypoint.hostname.DNSCheck
-	230, // 320: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
-	265, // 321: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
-	214, // 322: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
-	266, // 323: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
-	267, // 324: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
-	228, // 325: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	228, // 326: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
-	228, // 327: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
-	228, // 328: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
-	228, // 329: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
-	228, // 330: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
-	268, // 331: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
-	269, // 332: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
+	222, // 311: waypoint.command.ScheduleDue.app:type_name -> waypoint.app.Ref
+	229, // 312: waypoint.command.ScheduleDue.due_at:type_name -> google.protobuf.Timestamp
+	229, // 313: waypoint.command.ScheduleDue.until:type_name -> google.protobuf.Timestamp
+	222, // 314: waypoint.command.ScheduleStart.app:type_name -> waypoint.app.Ref
+	222, // 315: waypoint.command.ScheduleStop.app:type_name -> waypoint.app.Ref
+	263, // 316: waypoint.command.ScheduleReport.state:type_name -> waypoint.schedule.State
+	264, // 317: waypoint.command.ScheduleReport.output:type_name -> waypoint.schedule.Output
+	212, // 318: waypoint.command.URLSettingsSet.settings:type_name -> waypoint.hostname.Settings
+	265, // 319: waypoint.command.HostnameCheck.dns:type_name -> waypoint.hostname.DNSCheck
+	231, // 320: waypoint.command.CertificatePut.certificate:type_name -> waypoint.hostname.Certificate
+	266, // 321: waypoint.command.ChallengeSet.challenge:type_name -> waypoint.hostname.Challenge
+	215, // 322: waypoint.command.NotifyAdd.target:type_name -> waypoint.notify.Target
+	267, // 323: waypoint.command.NotifyTest.event:type_name -> waypoint.notify.Event
+	268, // 324: waypoint.command.NotifyAlerts.alerts:type_name -> waypoint.notify.Alert
+	229, // 325: waypoint.command.NotifyAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	229, // 326: waypoint.command.NotifyAttempt.paced_until:type_name -> google.protobuf.Timestamp
+	229, // 327: waypoint.command.NotifyReport.retry_at:type_name -> google.protobuf.Timestamp
+	229, // 328: waypoint.command.PostAttempt.retry_at:type_name -> google.protobuf.Timestamp
+	229, // 329: waypoint.command.PostReport.retry_at:type_name -> google.protobuf.Timestamp
+	229, // 330: waypoint.command.PostReport.post_retry_at:type_name -> google.protobuf.Timestamp
+	269, // 331: waypoint.command.LockTxn.txn:type_name -> waypoint.lock.TxnRequest
+	270, // 332: waypoint.command.LockExpire.leases:type_name -> waypoint.lock.Lease
 	18,  // 333: waypoint.command.Request.result:type_name -> waypoint.command.Result
-	228, // 334: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
-	221, // 335: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
-	228, // 336: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
-	228, // 337: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
+	229, // 334: waypoint.command.Request.at:type_name -> google.protobuf.Timestamp
+	222, // 335: waypoint.command.Counters.app:type_name -> waypoint.app.Ref
+	229, // 336: waypoint.command.Counters.active_at:type_name -> google.protobuf.Timestamp
+	229, // 337: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
 	154, // 338: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
-	270, // 339: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	216, // 340: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	201, // 341: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	271, // 342: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	272, // 343: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	271, // 339: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
+	217, // 340: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	202, // 341: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	272, // 342: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	273, // 343: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
 	183, // 344: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	273, // 345: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	228, // 346: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	218, // 347: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	274, // 348: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	275, // 349: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	276, // 350: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	277, // 351: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	278, // 352: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	279, // 353: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	280, // 354: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	281, // 355: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	185, // 356: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	282, // 357: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	185, // 358: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	283, // 359: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	274, // 345: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	229, // 346: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	219, // 347: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	275, // 348: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	276, // 349: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	277, // 350: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	278, // 351: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	279, // 352: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	280, // 353: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	281, // 354: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	282, // 355: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	186, // 356: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	283, // 357: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	186, // 358: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	284, // 359: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
 	184, // 360: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	284, // 361: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	285, // 362: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	286, // 363: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	287, // 364: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	288, // 365: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	366, // [366:366] is the sub-list for method output_type
-	366, // [366:366] is the sub-list for method input_type
-	366, // [366:366] is the sub-list for extension type_name
-	366, // [366:366] is the sub-list for extension extendee
-	0,   // [0:366] is the sub-list for field type_name
+	285, // 361: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	286, // 362: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	185, // 363: waypoint.command.CopiesAdvance.impaired:type_name -> waypoint.command.CopiesAdvance.ImpairedEntry
+	287, // 364: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	288, // 365: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	289, // 366: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	290, // 367: waypoint.command.CopiesAdvance.ImpairedEntry.value:type_name -> waypoint.machine.Impairment
+	368, // [368:368] is the sub-list for method output_type
+	368, // [368:368] is the sub-list for method input_type
+	368, // [368:368] is the sub-list for extension type_name
+	368, // [368:368] is the sub-list for extension extendee
+	0,   // [0:368] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }
@@ -15159,7 +15186,7 @@ func file_api_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_commandpb_command_proto_rawDesc), len(file_api_commandpb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   184,
+			NumMessages:   185,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

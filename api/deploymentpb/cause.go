@@ -10,9 +10,15 @@ import (
 
 // The kinds of causes.
 const (
-	CauseMachineOff     = "machine-off"
-	CauseMachineDrained = "machine-drained"
+	CauseMachineOff      = "machine-off"
+	CauseMachineImpaired = "machine-impaired"
+	CauseMachineDrained  = "machine-drained"
 )
+
+// IsCauseKind reports whether the problems of a kind are also listed as causes.
+func IsCauseKind(kind string) bool {
+	return kind == CauseMachineOff || kind == CauseMachineImpaired || kind == CauseMachineDrained
+}
 
 // Causes tells which symptoms need not be shown, because one of the causes explains them.
 type Causes []*Cause

@@ -2988,6 +2988,7 @@ type Instance struct {
 	EndedNap           int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`              // see waypoint.entrypoint.ChildState
 	Sleeps             uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                  // likewise
 	Halted             bool                   `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"`                                 // likewise; since node version 8
+	LostNames          []string               `protobuf:"bytes,1100,rep,name=lost_names,json=lostNames,proto3" json:"lost_names,omitempty"`           // likewise; since node version 9
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3265,6 +3266,13 @@ func (x *Instance) GetHalted() bool {
 		return x.Halted
 	}
 	return false
+}
+
+func (x *Instance) GetLostNames() []string {
+	if x != nil {
+		return x.LostNames
+	}
+	return nil
 }
 
 // Home is a node to which an instance was attached, until the next one.
@@ -6063,7 +6071,7 @@ func (x *Subject) GetName() string {
 // of that machine's server and runner, and of all that it lists as waiting.
 type Cause struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind is a stable name for scripts: "machine-off" or "machine-drained".
+	// kind is a stable name for scripts: "machine-off", "machine-impaired" or "machine-drained".
 	Kind    string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Machine string `protobuf:"bytes,2,opt,name=machine,proto3" json:"machine,omitempty"`
 	// server is the name of the machine's server. It is empty for a worker.
@@ -7009,7 +7017,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"created_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x125\n" +
 	"\bended_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x12\n" +
 	"\x04data\x18\r \x01(\fR\x04data\x12+\n" +
-	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xd9\n" +
+	"\x05actor\x18( \x01(\v2\x15.waypoint.actor.ActorR\x05actor\"\xf9\n" +
 	"\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -7055,7 +7063,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\tcan_sleep\x18\xcc\x03 \x01(\bR\bcanSleep\x12\x1c\n" +
 	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
 	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\x12\x17\n" +
-	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"Q\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\x12\x1e\n" +
+	"\n" +
+	"lost_names\x18\xcc\b \x03(\tR\tlostNames\"Q\n" +
 	"\x04Home\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"j\n" +

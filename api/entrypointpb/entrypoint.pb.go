@@ -496,6 +496,8 @@ type ChildState struct {
 	EndedNap      int64                  `protobuf:"varint,461,opt,name=ended_nap,json=endedNap,proto3" json:"ended_nap,omitempty"`             // the entrypoint will not stop the child for this Sleep.nap, nor for a lower one
 	Sleeps        uint32                 `protobuf:"varint,462,opt,name=sleeps,proto3" json:"sleeps,omitempty"`                                 // how many children have been stopped for sleep
 	Halted        bool                   `protobuf:"varint,1000,opt,name=halted,proto3" json:"halted,omitempty"`                                // asleep, and all processes of the child have ended; not before release 0.6
+	// The apps that have ready instances, and whose names the container engine has not known for a minute.
+	LostNames     []string `protobuf:"bytes,1100,rep,name=lost_names,json=lostNames,proto3" json:"lost_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -626,6 +628,13 @@ func (x *ChildState) GetHalted() bool {
 		return x.Halted
 	}
 	return false
+}
+
+func (x *ChildState) GetLostNames() []string {
+	if x != nil {
+		return x.LostNames
+	}
+	return nil
 }
 
 // Usage is the CPU and memory that an instance uses.
@@ -1859,7 +1868,7 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\bLogBatch\x120\n" +
 	"\x05lines\x18\x01 \x03(\v2\x13.waypoint.logs.LineB\x05\x80\xe1\x18\x80 R\x05lines\x12#\n" +
 	"\rdropped_lines\x18\x02 \x01(\x04R\fdroppedLines\x12#\n" +
-	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\x9c\x03\n" +
+	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\"\xc2\x03\n" +
 	"\n" +
 	"ChildState\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x16\n" +
@@ -1879,7 +1888,9 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\x06asleep\x18\xcc\x03 \x01(\bR\x06asleep\x12\x1c\n" +
 	"\tended_nap\x18\xcd\x03 \x01(\x03R\bendedNap\x12\x17\n" +
 	"\x06sleeps\x18\xce\x03 \x01(\rR\x06sleeps\x12\x17\n" +
-	"\x06halted\x18\xe8\a \x01(\bR\x06halted\"\xc9\x01\n" +
+	"\x06halted\x18\xe8\a \x01(\bR\x06halted\x12$\n" +
+	"\n" +
+	"lost_names\x18\xcc\b \x03(\tB\x04\x80\xe1\x18\bR\tlostNames\"\xc9\x01\n" +
 	"\x05Usage\x12%\n" +
 	"\x0ecpu_millicores\x18\x01 \x01(\rR\rcpuMillicores\x120\n" +
 	"\x14cpu_limit_millicores\x18\x02 \x01(\rR\x12cpuLimitMillicores\x12!\n" +

@@ -1766,7 +1766,8 @@ type MachineWork struct {
 	Action MachineWork_Action     `protobuf:"varint,2,opt,name=action,proto3,enum=waypoint.job.MachineWork_Action" json:"action,omitempty"`
 	// boot_id is the machine's boot for which the cluster has made the job.
 	BootId string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// force stops instances although their replacements are not ready.
+	// force stops instances although their replacements are not ready. It makes ACTION_EVACUATE replace those of a machine
+	// that is on, and keep new ones away until another job about the machine.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -159,6 +159,157 @@ func (TrialRequest_Step) EnumDescriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{12, 0}
 }
 
+type Observation_Docker int32
+
+const (
+	Observation_DOCKER_UNSPECIFIED Observation_Docker = 0 // Nothing is known to be wrong.
+	Observation_DOCKER_STOPPED     Observation_Docker = 1
+	Observation_DOCKER_HANGS       Observation_Docker = 2
+)
+
+// Enum value maps for Observation_Docker.
+var (
+	Observation_Docker_name = map[int32]string{
+		0: "DOCKER_UNSPECIFIED",
+		1: "DOCKER_STOPPED",
+		2: "DOCKER_HANGS",
+	}
+	Observation_Docker_value = map[string]int32{
+		"DOCKER_UNSPECIFIED": 0,
+		"DOCKER_STOPPED":     1,
+		"DOCKER_HANGS":       2,
+	}
+)
+
+func (x Observation_Docker) Enum() *Observation_Docker {
+	p := new(Observation_Docker)
+	*p = x
+	return p
+}
+
+func (x Observation_Docker) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Observation_Docker) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[2].Descriptor()
+}
+
+func (Observation_Docker) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[2]
+}
+
+func (x Observation_Docker) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Observation_Docker.Descriptor instead.
+func (Observation_Docker) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17, 0}
+}
+
+type Observation_Disk int32
+
+const (
+	Observation_DISK_UNSPECIFIED Observation_Disk = 0 // Nothing is known to be wrong.
+	Observation_DISK_STALLS      Observation_Disk = 1
+	Observation_DISK_READ_ONLY   Observation_Disk = 2
+)
+
+// Enum value maps for Observation_Disk.
+var (
+	Observation_Disk_name = map[int32]string{
+		0: "DISK_UNSPECIFIED",
+		1: "DISK_STALLS",
+		2: "DISK_READ_ONLY",
+	}
+	Observation_Disk_value = map[string]int32{
+		"DISK_UNSPECIFIED": 0,
+		"DISK_STALLS":      1,
+		"DISK_READ_ONLY":   2,
+	}
+)
+
+func (x Observation_Disk) Enum() *Observation_Disk {
+	p := new(Observation_Disk)
+	*p = x
+	return p
+}
+
+func (x Observation_Disk) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Observation_Disk) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[3].Descriptor()
+}
+
+func (Observation_Disk) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[3]
+}
+
+func (x Observation_Disk) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Observation_Disk.Descriptor instead.
+func (Observation_Disk) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17, 1}
+}
+
+// Answer is what comes back for a small message.
+type Contact_Answer int32
+
+const (
+	Contact_ANSWER_UNSPECIFIED Contact_Answer = 0 // Nothing, or that was not tried.
+	Contact_ANSWER_REFUSED     Contact_Answer = 1 // The machine is on, but nothing listens at the port.
+	Contact_ANSWER_HANGS       Contact_Answer = 2 // The machine accepts the connection, but its service does not answer.
+	Contact_ANSWER_SMALL       Contact_Answer = 3 // The service answers.
+)
+
+// Enum value maps for Contact_Answer.
+var (
+	Contact_Answer_name = map[int32]string{
+		0: "ANSWER_UNSPECIFIED",
+		1: "ANSWER_REFUSED",
+		2: "ANSWER_HANGS",
+		3: "ANSWER_SMALL",
+	}
+	Contact_Answer_value = map[string]int32{
+		"ANSWER_UNSPECIFIED": 0,
+		"ANSWER_REFUSED":     1,
+		"ANSWER_HANGS":       2,
+		"ANSWER_SMALL":       3,
+	}
+)
+
+func (x Contact_Answer) Enum() *Contact_Answer {
+	p := new(Contact_Answer)
+	*p = x
+	return p
+}
+
+func (x Contact_Answer) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Contact_Answer) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[4].Descriptor()
+}
+
+func (Contact_Answer) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[4]
+}
+
+func (x Contact_Answer) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Contact_Answer.Descriptor instead.
+func (Contact_Answer) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{18, 0}
+}
+
 // Ref names a volume, and the generation in which the caller acts.
 type Ref struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -1054,6 +1205,246 @@ func (*TrialRoundRequest) Descriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{14}
 }
 
+// Padding is too large for one packet.
+type Padding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Padding) Reset() {
+	*x = Padding{}
+	mi := &file_api_linkpb_link_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Padding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Padding) ProtoMessage() {}
+
+func (x *Padding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Padding.ProtoReflect.Descriptor instead.
+func (*Padding) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Padding) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type ObserveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ObserveRequest) Reset() {
+	*x = ObserveRequest{}
+	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ObserveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ObserveRequest) ProtoMessage() {}
+
+func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ObserveRequest.ProtoReflect.Descriptor instead.
+func (*ObserveRequest) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{16}
+}
+
+// Observation is what a machine service sees of its own machine and of the others.
+type Observation struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Docker   Observation_Docker     `protobuf:"varint,1,opt,name=docker,proto3,enum=machinelink.Observation_Docker" json:"docker,omitempty"`
+	Disk     Observation_Disk       `protobuf:"varint,2,opt,name=disk,proto3,enum=machinelink.Observation_Disk" json:"disk,omitempty"`
+	Contacts []*Contact             `protobuf:"bytes,3,rep,name=contacts,proto3" json:"contacts,omitempty"`
+	// leads_swarm is true if the machine's engine is the leader of the swarm. Only then is swarm_misses set. It has the
+	// host names of the nodes with which that leader has lost contact.
+	LeadsSwarm    bool     `protobuf:"varint,4,opt,name=leads_swarm,json=leadsSwarm,proto3" json:"leads_swarm,omitempty"`
+	SwarmMisses   []string `protobuf:"bytes,5,rep,name=swarm_misses,json=swarmMisses,proto3" json:"swarm_misses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Observation) Reset() {
+	*x = Observation{}
+	mi := &file_api_linkpb_link_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Observation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Observation) ProtoMessage() {}
+
+func (x *Observation) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Observation.ProtoReflect.Descriptor instead.
+func (*Observation) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Observation) GetDocker() Observation_Docker {
+	if x != nil {
+		return x.Docker
+	}
+	return Observation_DOCKER_UNSPECIFIED
+}
+
+func (x *Observation) GetDisk() Observation_Disk {
+	if x != nil {
+		return x.Disk
+	}
+	return Observation_DISK_UNSPECIFIED
+}
+
+func (x *Observation) GetContacts() []*Contact {
+	if x != nil {
+		return x.Contacts
+	}
+	return nil
+}
+
+func (x *Observation) GetLeadsSwarm() bool {
+	if x != nil {
+		return x.LeadsSwarm
+	}
+	return false
+}
+
+func (x *Observation) GetSwarmMisses() []string {
+	if x != nil {
+		return x.SwarmMisses
+	}
+	return nil
+}
+
+// Contact says whether a machine service can exchange large messages with another one, on one network.
+type Contact struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Machine string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	InMesh  bool                   `protobuf:"varint,2,opt,name=in_mesh,json=inMesh,proto3" json:"in_mesh,omitempty"`
+	// misses is for how many seconds no exchange has succeeded. A pause of the observer does not count.
+	Misses uint32 `protobuf:"varint,3,opt,name=misses,proto3" json:"misses,omitempty"`
+	// answer is only set while there are misses.
+	Answer Contact_Answer `protobuf:"varint,4,opt,name=answer,proto3,enum=machinelink.Contact_Answer" json:"answer,omitempty"`
+	// starting is true while one of the two machines may only need time to start.
+	Starting      bool `protobuf:"varint,5,opt,name=starting,proto3" json:"starting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contact) Reset() {
+	*x = Contact{}
+	mi := &file_api_linkpb_link_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contact) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contact) ProtoMessage() {}
+
+func (x *Contact) ProtoReflect() protoreflect.Message {
+	mi := &file_api_linkpb_link_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contact.ProtoReflect.Descriptor instead.
+func (*Contact) Descriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Contact) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Contact) GetInMesh() bool {
+	if x != nil {
+		return x.InMesh
+	}
+	return false
+}
+
+func (x *Contact) GetMisses() uint32 {
+	if x != nil {
+		return x.Misses
+	}
+	return 0
+}
+
+func (x *Contact) GetAnswer() Contact_Answer {
+	if x != nil {
+		return x.Answer
+	}
+	return Contact_ANSWER_UNSPECIFIED
+}
+
+func (x *Contact) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
 type JournalRequest_Part struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume *Ref                   `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -1067,7 +1458,7 @@ type JournalRequest_Part struct {
 
 func (x *JournalRequest_Part) Reset() {
 	*x = JournalRequest_Part{}
-	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	mi := &file_api_linkpb_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1470,7 @@ func (x *JournalRequest_Part) String() string {
 func (*JournalRequest_Part) ProtoMessage() {}
 
 func (x *JournalRequest_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[16]
+	mi := &file_api_linkpb_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1518,7 @@ type TrialRequest_Target struct {
 
 func (x *TrialRequest_Target) Reset() {
 	*x = TrialRequest_Target{}
-	mi := &file_api_linkpb_link_proto_msgTypes[17]
+	mi := &file_api_linkpb_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1530,7 @@ func (x *TrialRequest_Target) String() string {
 func (*TrialRequest_Target) ProtoMessage() {}
 
 func (x *TrialRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[17]
+	mi := &file_api_linkpb_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1575,7 @@ type TrialResponse_Failure struct {
 
 func (x *TrialResponse_Failure) Reset() {
 	*x = TrialResponse_Failure{}
-	mi := &file_api_linkpb_link_proto_msgTypes[18]
+	mi := &file_api_linkpb_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1587,7 @@ func (x *TrialResponse_Failure) String() string {
 func (*TrialResponse_Failure) ProtoMessage() {}
 
 func (x *TrialResponse_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_api_linkpb_link_proto_msgTypes[18]
+	mi := &file_api_linkpb_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1736,36 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"only_large\x18\x03 \x01(\bR\tonlyLarge\x12 \n" +
 	"\vserver_port\x18\x86\b \x01(\rR\n" +
 	"serverPort\"\x13\n" +
-	"\x11TrialRoundRequest2\xa8\x04\n" +
+	"\x11TrialRoundRequest\"\x1d\n" +
+	"\aPadding\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x10\n" +
+	"\x0eObserveRequest\"\xfa\x02\n" +
+	"\vObservation\x127\n" +
+	"\x06docker\x18\x01 \x01(\x0e2\x1f.machinelink.Observation.DockerR\x06docker\x121\n" +
+	"\x04disk\x18\x02 \x01(\x0e2\x1d.machinelink.Observation.DiskR\x04disk\x120\n" +
+	"\bcontacts\x18\x03 \x03(\v2\x14.machinelink.ContactR\bcontacts\x12\x1f\n" +
+	"\vleads_swarm\x18\x04 \x01(\bR\n" +
+	"leadsSwarm\x12!\n" +
+	"\fswarm_misses\x18\x05 \x03(\tR\vswarmMisses\"F\n" +
+	"\x06Docker\x12\x16\n" +
+	"\x12DOCKER_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eDOCKER_STOPPED\x10\x01\x12\x10\n" +
+	"\fDOCKER_HANGS\x10\x02\"A\n" +
+	"\x04Disk\x12\x14\n" +
+	"\x10DISK_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vDISK_STALLS\x10\x01\x12\x12\n" +
+	"\x0eDISK_READ_ONLY\x10\x02\"\xff\x01\n" +
+	"\aContact\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\tR\amachine\x12\x17\n" +
+	"\ain_mesh\x18\x02 \x01(\bR\x06inMesh\x12\x16\n" +
+	"\x06misses\x18\x03 \x01(\rR\x06misses\x123\n" +
+	"\x06answer\x18\x04 \x01(\x0e2\x1b.machinelink.Contact.AnswerR\x06answer\x12\x1a\n" +
+	"\bstarting\x18\x05 \x01(\bR\bstarting\"X\n" +
+	"\x06Answer\x12\x16\n" +
+	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eANSWER_REFUSED\x10\x01\x12\x10\n" +
+	"\fANSWER_HANGS\x10\x02\x12\x10\n" +
+	"\fANSWER_SMALL\x10\x032\x9e\x05\n" +
 	"\vLinkService\x127\n" +
 	"\x06Rounds\x12\x10.machinelink.Ref\x1a\x1b.machinelink.RoundsResponse\x12<\n" +
 	"\aReceive\x12\x12.machinelink.Piece\x1a\x1b.machinelink.RoundsResponse(\x01\x12F\n" +
@@ -1356,7 +1776,9 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\aJournal\x12\x1b.machinelink.JournalRequest\x1a\x1c.machinelink.JournalResponse0\x01\x12B\n" +
 	"\x05Trial\x12\x19.machinelink.TrialRequest\x1a\x1a.machinelink.TrialResponse(\x010\x01\x12@\n" +
 	"\n" +
-	"TrialRound\x12\x1e.machinelink.TrialRoundRequest\x1a\x12.machinelink.PieceB\x15Z\x13waypoint/api/linkpbb\x06proto3"
+	"TrialRound\x12\x1e.machinelink.TrialRoundRequest\x1a\x12.machinelink.Piece\x122\n" +
+	"\x04Echo\x12\x14.machinelink.Padding\x1a\x14.machinelink.Padding\x12@\n" +
+	"\aObserve\x12\x1b.machinelink.ObserveRequest\x1a\x18.machinelink.ObservationB\x15Z\x13waypoint/api/linkpbb\x06proto3"
 
 var (
 	file_api_linkpb_link_proto_rawDescOnce sync.Once
@@ -1370,78 +1792,93 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_api_linkpb_link_proto_rawDescData
 }
 
-var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_api_linkpb_link_proto_goTypes = []any{
 	(CheckpointRequest_Step)(0),   // 0: machinelink.CheckpointRequest.Step
 	(TrialRequest_Step)(0),        // 1: machinelink.TrialRequest.Step
-	(*Ref)(nil),                   // 2: machinelink.Ref
-	(*Piece)(nil),                 // 3: machinelink.Piece
-	(*Header)(nil),                // 4: machinelink.Header
-	(*Batch)(nil),                 // 5: machinelink.Batch
-	(*RoundsResponse)(nil),        // 6: machinelink.RoundsResponse
-	(*ConfirmResponse)(nil),       // 7: machinelink.ConfirmResponse
-	(*CompareRequest)(nil),        // 8: machinelink.CompareRequest
-	(*CompareResponse)(nil),       // 9: machinelink.CompareResponse
-	(*CheckpointRequest)(nil),     // 10: machinelink.CheckpointRequest
-	(*CheckpointResponse)(nil),    // 11: machinelink.CheckpointResponse
-	(*JournalRequest)(nil),        // 12: machinelink.JournalRequest
-	(*JournalResponse)(nil),       // 13: machinelink.JournalResponse
-	(*TrialRequest)(nil),          // 14: machinelink.TrialRequest
-	(*TrialResponse)(nil),         // 15: machinelink.TrialResponse
-	(*TrialRoundRequest)(nil),     // 16: machinelink.TrialRoundRequest
-	nil,                           // 17: machinelink.CheckpointResponse.RoundsEntry
-	(*JournalRequest_Part)(nil),   // 18: machinelink.JournalRequest.Part
-	(*TrialRequest_Target)(nil),   // 19: machinelink.TrialRequest.Target
-	(*TrialResponse_Failure)(nil), // 20: machinelink.TrialResponse.Failure
-	(*copiespb.Round)(nil),        // 21: waypoint.copies.Round
+	(Observation_Docker)(0),       // 2: machinelink.Observation.Docker
+	(Observation_Disk)(0),         // 3: machinelink.Observation.Disk
+	(Contact_Answer)(0),           // 4: machinelink.Contact.Answer
+	(*Ref)(nil),                   // 5: machinelink.Ref
+	(*Piece)(nil),                 // 6: machinelink.Piece
+	(*Header)(nil),                // 7: machinelink.Header
+	(*Batch)(nil),                 // 8: machinelink.Batch
+	(*RoundsResponse)(nil),        // 9: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil),       // 10: machinelink.ConfirmResponse
+	(*CompareRequest)(nil),        // 11: machinelink.CompareRequest
+	(*CompareResponse)(nil),       // 12: machinelink.CompareResponse
+	(*CheckpointRequest)(nil),     // 13: machinelink.CheckpointRequest
+	(*CheckpointResponse)(nil),    // 14: machinelink.CheckpointResponse
+	(*JournalRequest)(nil),        // 15: machinelink.JournalRequest
+	(*JournalResponse)(nil),       // 16: machinelink.JournalResponse
+	(*TrialRequest)(nil),          // 17: machinelink.TrialRequest
+	(*TrialResponse)(nil),         // 18: machinelink.TrialResponse
+	(*TrialRoundRequest)(nil),     // 19: machinelink.TrialRoundRequest
+	(*Padding)(nil),               // 20: machinelink.Padding
+	(*ObserveRequest)(nil),        // 21: machinelink.ObserveRequest
+	(*Observation)(nil),           // 22: machinelink.Observation
+	(*Contact)(nil),               // 23: machinelink.Contact
+	nil,                           // 24: machinelink.CheckpointResponse.RoundsEntry
+	(*JournalRequest_Part)(nil),   // 25: machinelink.JournalRequest.Part
+	(*TrialRequest_Target)(nil),   // 26: machinelink.TrialRequest.Target
+	(*TrialResponse_Failure)(nil), // 27: machinelink.TrialResponse.Failure
+	(*copiespb.Round)(nil),        // 28: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	21, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	21, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
-	4,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
-	2,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	21, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	21, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	21, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	5,  // 7: machinelink.Header.batch:type_name -> machinelink.Batch
-	21, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	2,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	21, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	28, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	28, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	7,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
+	5,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
+	28, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	28, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	28, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	8,  // 7: machinelink.Header.batch:type_name -> machinelink.Batch
+	28, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	5,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	28, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
 	0,  // 11: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
-	2,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
-	17, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
-	18, // 14: machinelink.JournalRequest.parts:type_name -> machinelink.JournalRequest.Part
-	21, // 15: machinelink.JournalResponse.rounds:type_name -> waypoint.copies.Round
+	5,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
+	24, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	25, // 14: machinelink.JournalRequest.parts:type_name -> machinelink.JournalRequest.Part
+	28, // 15: machinelink.JournalResponse.rounds:type_name -> waypoint.copies.Round
 	1,  // 16: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
-	19, // 17: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
-	19, // 18: machinelink.TrialRequest.servers:type_name -> machinelink.TrialRequest.Target
-	20, // 19: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
-	21, // 20: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
-	2,  // 21: machinelink.JournalRequest.Part.volume:type_name -> machinelink.Ref
-	21, // 22: machinelink.JournalRequest.Part.parent:type_name -> waypoint.copies.Round
-	21, // 23: machinelink.JournalRequest.Part.round:type_name -> waypoint.copies.Round
-	2,  // 24: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	3,  // 25: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	8,  // 26: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	2,  // 27: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	10, // 28: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
-	12, // 29: machinelink.LinkService.Journal:input_type -> machinelink.JournalRequest
-	14, // 30: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
-	16, // 31: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
-	6,  // 32: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	6,  // 33: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	9,  // 34: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	7,  // 35: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	11, // 36: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
-	13, // 37: machinelink.LinkService.Journal:output_type -> machinelink.JournalResponse
-	15, // 38: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
-	3,  // 39: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
-	32, // [32:40] is the sub-list for method output_type
-	24, // [24:32] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	26, // 17: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
+	26, // 18: machinelink.TrialRequest.servers:type_name -> machinelink.TrialRequest.Target
+	27, // 19: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
+	2,  // 20: machinelink.Observation.docker:type_name -> machinelink.Observation.Docker
+	3,  // 21: machinelink.Observation.disk:type_name -> machinelink.Observation.Disk
+	23, // 22: machinelink.Observation.contacts:type_name -> machinelink.Contact
+	4,  // 23: machinelink.Contact.answer:type_name -> machinelink.Contact.Answer
+	28, // 24: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	5,  // 25: machinelink.JournalRequest.Part.volume:type_name -> machinelink.Ref
+	28, // 26: machinelink.JournalRequest.Part.parent:type_name -> waypoint.copies.Round
+	28, // 27: machinelink.JournalRequest.Part.round:type_name -> waypoint.copies.Round
+	5,  // 28: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	6,  // 29: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	11, // 30: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	5,  // 31: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	13, // 32: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	15, // 33: machinelink.LinkService.Journal:input_type -> machinelink.JournalRequest
+	17, // 34: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
+	19, // 35: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
+	20, // 36: machinelink.LinkService.Echo:input_type -> machinelink.Padding
+	21, // 37: machinelink.LinkService.Observe:input_type -> machinelink.ObserveRequest
+	9,  // 38: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	9,  // 39: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	12, // 40: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	10, // 41: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	14, // 42: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	16, // 43: machinelink.LinkService.Journal:output_type -> machinelink.JournalResponse
+	18, // 44: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
+	6,  // 45: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
+	20, // 46: machinelink.LinkService.Echo:output_type -> machinelink.Padding
+	22, // 47: machinelink.LinkService.Observe:output_type -> machinelink.Observation
+	38, // [38:48] is the sub-list for method output_type
+	28, // [28:38] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -1454,8 +1891,8 @@ func file_api_linkpb_link_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   19,
+			NumEnums:      5,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

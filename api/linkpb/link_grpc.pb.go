@@ -31,6 +31,8 @@ const (
 	LinkService_Journal_FullMethodName    = "/machinelink.LinkService/Journal"
 	LinkService_Trial_FullMethodName      = "/machinelink.LinkService/Trial"
 	LinkService_TrialRound_FullMethodName = "/machinelink.LinkService/TrialRound"
+	LinkService_Echo_FullMethodName       = "/machinelink.LinkService/Echo"
+	LinkService_Observe_FullMethodName    = "/machinelink.LinkService/Observe"
 )
 
 // LinkServiceClient is the client API for LinkService service.
@@ -56,6 +58,10 @@ type LinkServiceClient interface {
 	Trial(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TrialRequest, TrialResponse], error)
 	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
 	TrialRound(ctx context.Context, in *TrialRoundRequest, opts ...grpc.CallOption) (*Piece, error)
+	// Echo returns its request. Release 0.6 lacks the method, and the next one.
+	Echo(ctx context.Context, in *Padding, opts ...grpc.CallOption) (*Padding, error)
+	// Observe is for servers. It answers at once, whatever hangs on the machine.
+	Observe(ctx context.Context, in *ObserveRequest, opts ...grpc.CallOption) (*Observation, error)
 }
 
 type linkServiceClient struct {
@@ -167,6 +173,26 @@ func (c *linkServiceClient) TrialRound(ctx context.Context, in *TrialRoundReques
 	return out, nil
 }
 
+func (c *linkServiceClient) Echo(ctx context.Context, in *Padding, opts ...grpc.CallOption) (*Padding, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Padding)
+	err := c.cc.Invoke(ctx, LinkService_Echo_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *linkServiceClient) Observe(ctx context.Context, in *ObserveRequest, opts ...grpc.CallOption) (*Observation, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Observation)
+	err := c.cc.Invoke(ctx, LinkService_Observe_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LinkServiceServer is the server API for LinkService service.
 // All implementations must embed UnimplementedLinkServiceServer
 // for forward compatibility.
@@ -190,6 +216,10 @@ type LinkServiceServer interface {
 	Trial(grpc.BidiStreamingServer[TrialRequest, TrialResponse]) error
 	// TrialRound is for machines. It returns the round of the running trial's STEP_WRITE.
 	TrialRound(context.Context, *TrialRoundRequest) (*Piece, error)
+	// Echo returns its request. Release 0.6 lacks the method, and the next one.
+	Echo(context.Context, *Padding) (*Padding, error)
+	// Observe is for servers. It answers at once, whatever hangs on the machine.
+	Observe(context.Context, *ObserveRequest) (*Observation, error)
 	mustEmbedUnimplementedLinkServiceServer()
 }
 
@@ -223,6 +253,12 @@ func (UnimplementedLinkServiceServer) Trial(grpc.BidiStreamingServer[TrialReques
 }
 func (UnimplementedLinkServiceServer) TrialRound(context.Context, *TrialRoundRequest) (*Piece, error) {
 	return nil, status.Error(codes.Unimplemented, "method TrialRound not implemented")
+}
+func (UnimplementedLinkServiceServer) Echo(context.Context, *Padding) (*Padding, error) {
+	return nil, status.Error(codes.Unimplemented, "method Echo not implemented")
+}
+func (UnimplementedLinkServiceServer) Observe(context.Context, *ObserveRequest) (*Observation, error) {
+	return nil, status.Error(codes.Unimplemented, "method Observe not implemented")
 }
 func (UnimplementedLinkServiceServer) mustEmbedUnimplementedLinkServiceServer() {}
 func (UnimplementedLinkServiceServer) testEmbeddedByValue()                     {}
@@ -338,6 +374,42 @@ func _LinkService_TrialRound_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LinkService_Echo_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Padding)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LinkServiceServer).Echo(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LinkService_Echo_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LinkServiceServer).Echo(ctx, req.(*Padding))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LinkService_Observe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ObserveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LinkServiceServer).Observe(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LinkService_Observe_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LinkServiceServer).Observe(ctx, req.(*ObserveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LinkService_ServiceDesc is the grpc.ServiceDesc for LinkService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -356,6 +428,14 @@ var LinkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TrialRound",
 			Handler:    _LinkService_TrialRound_Handler,
+		},
+		{
+			MethodName: "Echo",
+			Handler:    _LinkService_Echo_Handler,
+		},
+		{
+			MethodName: "Observe",
+			Handler:    _LinkService_Observe_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

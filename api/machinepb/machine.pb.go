@@ -80,6 +80,76 @@ func (Network) EnumDescriptor() ([]byte, []int) {
 	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{0}
 }
 
+type Impairment_Cause int32
+
+const (
+	Impairment_CAUSE_UNSPECIFIED    Impairment_Cause = 0
+	Impairment_CAUSE_LINK           Impairment_Cause = 1 // No packets pass between the machine and the peers.
+	Impairment_CAUSE_LARGE_PACKETS  Impairment_Cause = 2 // Only small ones do.
+	Impairment_CAUSE_MESH           Impairment_Cause = 3 // They pass, but not through the mesh.
+	Impairment_CAUSE_SERVICE        Impairment_Cause = 4 // The machine service hangs, or does not run.
+	Impairment_CAUSE_DOCKER_STOPPED Impairment_Cause = 5
+	Impairment_CAUSE_DOCKER_HANGS   Impairment_Cause = 6
+	Impairment_CAUSE_DISK_STALLS    Impairment_Cause = 7
+	Impairment_CAUSE_DISK_READ_ONLY Impairment_Cause = 8
+	Impairment_CAUSE_SWARM          Impairment_Cause = 9 // The swarm's leader has lost contact with the machine's Docker engine.
+)
+
+// Enum value maps for Impairment_Cause.
+var (
+	Impairment_Cause_name = map[int32]string{
+		0: "CAUSE_UNSPECIFIED",
+		1: "CAUSE_LINK",
+		2: "CAUSE_LARGE_PACKETS",
+		3: "CAUSE_MESH",
+		4: "CAUSE_SERVICE",
+		5: "CAUSE_DOCKER_STOPPED",
+		6: "CAUSE_DOCKER_HANGS",
+		7: "CAUSE_DISK_STALLS",
+		8: "CAUSE_DISK_READ_ONLY",
+		9: "CAUSE_SWARM",
+	}
+	Impairment_Cause_value = map[string]int32{
+		"CAUSE_UNSPECIFIED":    0,
+		"CAUSE_LINK":           1,
+		"CAUSE_LARGE_PACKETS":  2,
+		"CAUSE_MESH":           3,
+		"CAUSE_SERVICE":        4,
+		"CAUSE_DOCKER_STOPPED": 5,
+		"CAUSE_DOCKER_HANGS":   6,
+		"CAUSE_DISK_STALLS":    7,
+		"CAUSE_DISK_READ_ONLY": 8,
+		"CAUSE_SWARM":          9,
+	}
+)
+
+func (x Impairment_Cause) Enum() *Impairment_Cause {
+	p := new(Impairment_Cause)
+	*p = x
+	return p
+}
+
+func (x Impairment_Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Impairment_Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_machinepb_machine_proto_enumTypes[1].Descriptor()
+}
+
+func (Impairment_Cause) Type() protoreflect.EnumType {
+	return &file_api_machinepb_machine_proto_enumTypes[1]
+}
+
+func (x Impairment_Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Impairment_Cause.Descriptor instead.
+func (Impairment_Cause) EnumDescriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{1, 0}
+}
+
 type Incident_Resource int32
 
 const (
@@ -119,11 +189,11 @@ func (x Incident_Resource) String() string {
 }
 
 func (Incident_Resource) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[1].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[2].Descriptor()
 }
 
 func (Incident_Resource) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[1]
+	return &file_api_machinepb_machine_proto_enumTypes[2]
 }
 
 func (x Incident_Resource) Number() protoreflect.EnumNumber {
@@ -132,7 +202,7 @@ func (x Incident_Resource) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Incident_Resource.Descriptor instead.
 func (Incident_Resource) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type Incident_Action int32
@@ -177,11 +247,11 @@ func (x Incident_Action) String() string {
 }
 
 func (Incident_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[2].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
 }
 
 func (Incident_Action) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[2]
+	return &file_api_machinepb_machine_proto_enumTypes[3]
 }
 
 func (x Incident_Action) Number() protoreflect.EnumNumber {
@@ -190,7 +260,7 @@ func (x Incident_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Incident_Action.Descriptor instead.
 func (Incident_Action) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3, 1}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4, 1}
 }
 
 type Drain_Reason int32
@@ -201,6 +271,7 @@ const (
 	Drain_REASON_REBOOT      Drain_Reason = 2 // The machine service reboots the drained machine, which resumes in its next boot.
 	Drain_REASON_SHUTDOWN    Drain_Reason = 3 // The machine is already shutting down, and resumes in its next boot.
 	Drain_REASON_UPGRADE     Drain_Reason = 4 // Only the server and the runner are drained, because the containers keep running.
+	Drain_REASON_IMPAIRED    Drain_Reason = 5 // The leader has begun it, and ends it when the machine is healthy. Since node version 9.
 )
 
 // Enum value maps for Drain_Reason.
@@ -211,6 +282,7 @@ var (
 		2: "REASON_REBOOT",
 		3: "REASON_SHUTDOWN",
 		4: "REASON_UPGRADE",
+		5: "REASON_IMPAIRED",
 	}
 	Drain_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
@@ -218,6 +290,7 @@ var (
 		"REASON_REBOOT":      2,
 		"REASON_SHUTDOWN":    3,
 		"REASON_UPGRADE":     4,
+		"REASON_IMPAIRED":    5,
 	}
 )
 
@@ -232,11 +305,11 @@ func (x Drain_Reason) String() string {
 }
 
 func (Drain_Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[3].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[4].Descriptor()
 }
 
 func (Drain_Reason) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[3]
+	return &file_api_machinepb_machine_proto_enumTypes[4]
 }
 
 func (x Drain_Reason) Number() protoreflect.EnumNumber {
@@ -245,7 +318,7 @@ func (x Drain_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Reason.Descriptor instead.
 func (Drain_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6, 0}
 }
 
 type Drain_Phase int32
@@ -284,11 +357,11 @@ func (x Drain_Phase) String() string {
 }
 
 func (Drain_Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[4].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[5].Descriptor()
 }
 
 func (Drain_Phase) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[4]
+	return &file_api_machinepb_machine_proto_enumTypes[5]
 }
 
 func (x Drain_Phase) Number() protoreflect.EnumNumber {
@@ -297,7 +370,7 @@ func (x Drain_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drain_Phase.Descriptor instead.
 func (Drain_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5, 1}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6, 1}
 }
 
 type Workload_Outcome int32
@@ -336,11 +409,11 @@ func (x Workload_Outcome) String() string {
 }
 
 func (Workload_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[5].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[6].Descriptor()
 }
 
 func (Workload_Outcome) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[5]
+	return &file_api_machinepb_machine_proto_enumTypes[6]
 }
 
 func (x Workload_Outcome) Number() protoreflect.EnumNumber {
@@ -349,7 +422,7 @@ func (x Workload_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Workload_Outcome.Descriptor instead.
 func (Workload_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10, 0}
 }
 
 type Finding_Effect int32
@@ -388,11 +461,11 @@ func (x Finding_Effect) String() string {
 }
 
 func (Finding_Effect) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_machinepb_machine_proto_enumTypes[6].Descriptor()
+	return file_api_machinepb_machine_proto_enumTypes[7].Descriptor()
 }
 
 func (Finding_Effect) Type() protoreflect.EnumType {
-	return &file_api_machinepb_machine_proto_enumTypes[6]
+	return &file_api_machinepb_machine_proto_enumTypes[7]
 }
 
 func (x Finding_Effect) Number() protoreflect.EnumNumber {
@@ -401,7 +474,7 @@ func (x Finding_Effect) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Effect.Descriptor instead.
 func (Finding_Effect) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Machine is a computer of the cluster. It has a runner, a Docker engine and a machine service, and may have a server.
@@ -431,16 +504,24 @@ type Machine struct {
 	// spread_boot_id is the boot in which the machine last got its share of instances and database members.
 	SpreadBootId string                 `protobuf:"bytes,12,opt,name=spread_boot_id,json=spreadBootId,proto3" json:"spread_boot_id,omitempty"`
 	CreatedAt    *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// down_since is set while the leader has no contact with the machine. The leader only looks while there are volumes
-	// with copies.
+	// down_since is set while no machine has contact with this one, or while it is too impaired to hand its volumes over.
+	// The leader only looks while there are volumes with copies, or several machines in a swarm.
 	DownSince *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
 	// lost is true if the machine has been down for long enough for a takeover.
 	Lost bool `protobuf:"varint,15,opt,name=lost,proto3" json:"lost,omitempty"`
 	// planned_memory_bytes is how much of the used memory in facts belonged to apps that have a reservation or a volume
 	// with copies. Since node version 6.
 	PlannedMemoryBytes uint64 `protobuf:"varint,20,opt,name=planned_memory_bytes,json=plannedMemoryBytes,proto3" json:"planned_memory_bytes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// impairment is set while the machine is on, but a part of it fails.
+	Impairment *Impairment `protobuf:"bytes,21,opt,name=impairment,proto3" json:"impairment,omitempty"`
+	// recovered_at is when the machine has last ceased to be down or impaired.
+	RecoveredAt *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=recovered_at,json=recoveredAt,proto3" json:"recovered_at,omitempty"`
+	// relapses counts the automatic drains that have followed an earlier one within hours.
+	Relapses uint32 `protobuf:"varint,23,opt,name=relapses,proto3" json:"relapses,omitempty"`
+	// auto_drained_at is when the last automatic drain began.
+	AutoDrainedAt *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=auto_drained_at,json=autoDrainedAt,proto3" json:"auto_drained_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Machine) Reset() {
@@ -585,6 +666,123 @@ func (x *Machine) GetPlannedMemoryBytes() uint64 {
 	return 0
 }
 
+func (x *Machine) GetImpairment() *Impairment {
+	if x != nil {
+		return x.Impairment
+	}
+	return nil
+}
+
+func (x *Machine) GetRecoveredAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RecoveredAt
+	}
+	return nil
+}
+
+func (x *Machine) GetRelapses() uint32 {
+	if x != nil {
+		return x.Relapses
+	}
+	return 0
+}
+
+func (x *Machine) GetAutoDrainedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AutoDrainedAt
+	}
+	return nil
+}
+
+// Impairment says which part of a machine fails.
+type Impairment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause Impairment_Cause       `protobuf:"varint,1,opt,name=cause,proto3,enum=waypoint.machine.Impairment_Cause" json:"cause,omitempty"`
+	// peers are the sorted machines at the other ends of the links that fail.
+	Peers []string               `protobuf:"bytes,2,rep,name=peers,proto3" json:"peers,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	// urgent is true if visitors may notice the fault. Otherwise the automatic drain waits for a while.
+	Urgent bool `protobuf:"varint,4,opt,name=urgent,proto3" json:"urgent,omitempty"`
+	// isolates is true if the swarm's traffic suffers. The other machines then block all of it while this one is drained.
+	Isolates bool `protobuf:"varint,5,opt,name=isolates,proto3" json:"isolates,omitempty"`
+	// overruled is true if an admin has resumed the machine. It is not drained again for this impairment.
+	Overruled     bool `protobuf:"varint,6,opt,name=overruled,proto3" json:"overruled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Impairment) Reset() {
+	*x = Impairment{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Impairment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Impairment) ProtoMessage() {}
+
+func (x *Impairment) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Impairment.ProtoReflect.Descriptor instead.
+func (*Impairment) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Impairment) GetCause() Impairment_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Impairment_CAUSE_UNSPECIFIED
+}
+
+func (x *Impairment) GetPeers() []string {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
+func (x *Impairment) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Impairment) GetUrgent() bool {
+	if x != nil {
+		return x.Urgent
+	}
+	return false
+}
+
+func (x *Impairment) GetIsolates() bool {
+	if x != nil {
+		return x.Isolates
+	}
+	return false
+}
+
+func (x *Impairment) GetOverruled() bool {
+	if x != nil {
+		return x.Overruled
+	}
+	return false
+}
+
 // Facts are what a machine service reports about its machine.
 type Facts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -637,14 +835,16 @@ type Facts struct {
 	// limits is unset if the machine service does not look after them, as in release 0.3.
 	Limits *Limits `protobuf:"bytes,59,opt,name=limits,proto3" json:"limits,omitempty"`
 	// packages is unset if the machine cannot be patched: it lacks APT, or has release 0.3. Only admins see it.
-	Packages      *Packages `protobuf:"bytes,830,opt,name=packages,proto3" json:"packages,omitempty"`
+	Packages *Packages `protobuf:"bytes,830,opt,name=packages,proto3" json:"packages,omitempty"`
+	// observes is true if the machine service looks for partial failures, as it does since release 0.7.
+	Observes      bool `protobuf:"varint,60,opt,name=observes,proto3" json:"observes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Facts) Reset() {
 	*x = Facts{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[1]
+	mi := &file_api_machinepb_machine_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +856,7 @@ func (x *Facts) String() string {
 func (*Facts) ProtoMessage() {}
 
 func (x *Facts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[1]
+	mi := &file_api_machinepb_machine_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +869,7 @@ func (x *Facts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Facts.ProtoReflect.Descriptor instead.
 func (*Facts) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{1}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Facts) GetBootId() string {
@@ -861,6 +1061,13 @@ func (x *Facts) GetPackages() *Packages {
 	return nil
 }
 
+func (x *Facts) GetObserves() bool {
+	if x != nil {
+		return x.Observes
+	}
+	return false
+}
+
 // Limits says what all containers and builds of a machine may use together.
 type Limits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -878,7 +1085,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	mi := &file_api_machinepb_machine_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +1097,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[2]
+	mi := &file_api_machinepb_machine_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1110,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{2}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Limits) GetMemoryBytes() uint64 {
@@ -961,7 +1168,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1180,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[3]
+	mi := &file_api_machinepb_machine_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1193,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{3}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Incident) GetAt() *timestamppb.Timestamp {
@@ -1083,7 +1290,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1302,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[4]
+	mi := &file_api_machinepb_machine_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1315,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{4}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Growth) GetVolume() string {
@@ -1171,7 +1378,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1390,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[5]
+	mi := &file_api_machinepb_machine_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1403,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{5}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Drain) GetId() string {
@@ -1305,13 +1512,15 @@ type Settings struct {
 	PatchWindow string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3" json:"patch_window,omitempty"`
 	// patching_declined is true if an admin has turned the window off. Since node version 8.
 	PatchingDeclined bool `protobuf:"varint,831,opt,name=patching_declined,json=patchingDeclined,proto3" json:"patching_declined,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// automatic_drains_off is true if impaired machines are only reported. Since node version 9.
+	AutomaticDrainsOff bool `protobuf:"varint,8,opt,name=automatic_drains_off,json=automaticDrainsOff,proto3" json:"automatic_drains_off,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1532,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[6]
+	mi := &file_api_machinepb_machine_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1545,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{6}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Settings) GetRemote() bool {
@@ -1409,6 +1618,13 @@ func (x *Settings) GetPatchingDeclined() bool {
 	return false
 }
 
+func (x *Settings) GetAutomaticDrainsOff() bool {
+	if x != nil {
+		return x.AutomaticDrainsOff
+	}
+	return false
+}
+
 // Labels are what an admin says about a machine, for the placement of apps.
 type Labels struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1420,7 +1636,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1648,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[7]
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1661,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{7}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Labels) GetMachine() string {
@@ -1485,7 +1701,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1713,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1726,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Status) GetMachine() *Machine {
@@ -1589,7 +1805,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1817,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1830,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Workload) GetKind() string {
@@ -1680,7 +1896,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1908,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1921,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Finding) GetEffect() Finding_Effect {
@@ -1768,7 +1984,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1996,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +2009,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Check) GetMachine() string {
@@ -1818,7 +2034,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +2046,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +2059,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
 }
 
 type GetSettingsResponse struct {
@@ -1855,7 +2071,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2083,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2096,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -1900,14 +2116,15 @@ type SetSettingsRequest struct {
 	Servers      uint32                 `protobuf:"varint,5,opt,name=servers,proto3" json:"servers,omitempty"`
 	VolumeCopies uint32                 `protobuf:"varint,6,opt,name=volume_copies,json=volumeCopies,proto3" json:"volume_copies,omitempty"`
 	// An empty patch_window turns the window off. Since node version 6.
-	PatchWindow   *string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3,oneof" json:"patch_window,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PatchWindow     *string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3,oneof" json:"patch_window,omitempty"`
+	AutomaticDrains *bool   `protobuf:"varint,7,opt,name=automatic_drains,json=automaticDrains,proto3,oneof" json:"automatic_drains,omitempty"` // since node version 9
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2136,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2149,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetSettingsRequest) GetRemote() bool {
@@ -1984,6 +2201,13 @@ func (x *SetSettingsRequest) GetPatchWindow() string {
 	return ""
 }
 
+func (x *SetSettingsRequest) GetAutomaticDrains() bool {
+	if x != nil && x.AutomaticDrains != nil {
+		return *x.AutomaticDrains
+	}
+	return false
+}
+
 type SetSettingsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
@@ -1993,7 +2217,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2229,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2242,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -2041,7 +2265,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2277,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2290,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RegisterRequest) GetMachine() *Machine {
@@ -2092,7 +2316,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2328,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2341,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RegisterResponse) GetMachine() *Machine {
@@ -2136,7 +2360,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2372,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2385,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -2179,7 +2403,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2415,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2428,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
 }
 
 type LabelRequest struct {
@@ -2220,7 +2444,7 @@ type LabelRequest struct {
 
 func (x *LabelRequest) Reset() {
 	*x = LabelRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2456,7 @@ func (x *LabelRequest) String() string {
 func (*LabelRequest) ProtoMessage() {}
 
 func (x *LabelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2469,7 @@ func (x *LabelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelRequest.ProtoReflect.Descriptor instead.
 func (*LabelRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LabelRequest) GetName() string {
@@ -2285,7 +2509,7 @@ type LabelResponse struct {
 
 func (x *LabelResponse) Reset() {
 	*x = LabelResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2521,7 @@ func (x *LabelResponse) String() string {
 func (*LabelResponse) ProtoMessage() {}
 
 func (x *LabelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2534,7 @@ func (x *LabelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelResponse.ProtoReflect.Descriptor instead.
 func (*LabelResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LabelResponse) GetLabels() *Labels {
@@ -2330,7 +2554,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2566,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2579,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListRequest) GetCheck() bool {
@@ -2382,7 +2606,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2618,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2631,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListResponse) GetMachines() []*Status {
@@ -2453,7 +2677,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2689,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2702,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
 }
 
 type CheckResponse struct {
@@ -2504,7 +2728,7 @@ type CheckResponse struct {
 
 func (x *CheckResponse) Reset() {
 	*x = CheckResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +2740,7 @@ func (x *CheckResponse) String() string {
 func (*CheckResponse) ProtoMessage() {}
 
 func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2529,7 +2753,7 @@ func (x *CheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
 func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CheckResponse) GetMachines() []*Check {
@@ -2591,7 +2815,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2827,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2840,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TrialRequest) GetRequired() []string {
@@ -2638,7 +2862,7 @@ type TrialResponse struct {
 
 func (x *TrialResponse) Reset() {
 	*x = TrialResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2874,7 @@ func (x *TrialResponse) String() string {
 func (*TrialResponse) ProtoMessage() {}
 
 func (x *TrialResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2887,7 @@ func (x *TrialResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
 func (*TrialResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TrialResponse) GetProgress() string {
@@ -2696,7 +2920,7 @@ type TrialResult struct {
 
 func (x *TrialResult) Reset() {
 	*x = TrialResult{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2708,7 +2932,7 @@ func (x *TrialResult) String() string {
 func (*TrialResult) ProtoMessage() {}
 
 func (x *TrialResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2721,7 +2945,7 @@ func (x *TrialResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResult.ProtoReflect.Descriptor instead.
 func (*TrialResult) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TrialResult) GetPassed() bool {
@@ -2767,7 +2991,7 @@ type TrialFinding struct {
 
 func (x *TrialFinding) Reset() {
 	*x = TrialFinding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +3003,7 @@ func (x *TrialFinding) String() string {
 func (*TrialFinding) ProtoMessage() {}
 
 func (x *TrialFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +3016,7 @@ func (x *TrialFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialFinding.ProtoReflect.Descriptor instead.
 func (*TrialFinding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrialFinding) GetMachine() string {
@@ -2837,7 +3061,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +3073,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3086,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -2895,7 +3119,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3131,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3144,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -2939,7 +3163,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3175,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3188,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -2983,7 +3207,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3219,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3232,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -3027,7 +3251,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3263,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3276,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -3070,7 +3294,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3306,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3319,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
 }
 
 type WatchRequest struct {
@@ -3106,7 +3330,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3342,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3355,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -3170,7 +3394,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3406,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3419,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -3316,14 +3540,16 @@ type Peer struct {
 	// down is true while the cluster has no contact with the peer.
 	Down bool `protobuf:"varint,6,opt,name=down,proto3" json:"down,omitempty"`
 	// deposed is true while a volume lists the peer as deposed.
-	Deposed       bool `protobuf:"varint,7,opt,name=deposed,proto3" json:"deposed,omitempty"`
+	Deposed bool `protobuf:"varint,7,opt,name=deposed,proto3" json:"deposed,omitempty"`
+	// isolated is true while none of the swarm's traffic may pass between the peer and this machine.
+	Isolated      bool `protobuf:"varint,8,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3561,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3574,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Peer) GetName() string {
@@ -3400,11 +3626,18 @@ func (x *Peer) GetDeposed() bool {
 	return false
 }
 
+func (x *Peer) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
 var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd6\x04\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb3\x06\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -3425,7 +3658,34 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
 	"down_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12\x12\n" +
 	"\x04lost\x18\x0f \x01(\bR\x04lost\x120\n" +
-	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\"\x9f\b\n" +
+	"\x14planned_memory_bytes\x18\x14 \x01(\x04R\x12plannedMemoryBytes\x12<\n" +
+	"\n" +
+	"impairment\x18\x15 \x01(\v2\x1c.waypoint.machine.ImpairmentR\n" +
+	"impairment\x12=\n" +
+	"\frecovered_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\vrecoveredAt\x12\x1a\n" +
+	"\brelapses\x18\x17 \x01(\rR\brelapses\x12B\n" +
+	"\x0fauto_drained_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\rautoDrainedAt\"\xc8\x03\n" +
+	"\n" +
+	"Impairment\x128\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\".waypoint.machine.Impairment.CauseR\x05cause\x12\x1b\n" +
+	"\x05peers\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\bR\x05peers\x120\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\x12\x1a\n" +
+	"\bisolates\x18\x05 \x01(\bR\bisolates\x12\x1c\n" +
+	"\toverruled\x18\x06 \x01(\bR\toverruled\"\xde\x01\n" +
+	"\x05Cause\x12\x15\n" +
+	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"CAUSE_LINK\x10\x01\x12\x17\n" +
+	"\x13CAUSE_LARGE_PACKETS\x10\x02\x12\x0e\n" +
+	"\n" +
+	"CAUSE_MESH\x10\x03\x12\x11\n" +
+	"\rCAUSE_SERVICE\x10\x04\x12\x18\n" +
+	"\x14CAUSE_DOCKER_STOPPED\x10\x05\x12\x16\n" +
+	"\x12CAUSE_DOCKER_HANGS\x10\x06\x12\x15\n" +
+	"\x11CAUSE_DISK_STALLS\x10\a\x12\x18\n" +
+	"\x14CAUSE_DISK_READ_ONLY\x10\b\x12\x0f\n" +
+	"\vCAUSE_SWARM\x10\t\"\xbb\b\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +
@@ -3458,7 +3718,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\rkeeps_offline\x18\x8a\x05 \x01(\bR\fkeepsOffline\x12>\n" +
 	"\tincidents\x18: \x03(\v2\x1a.waypoint.machine.IncidentB\x04\x80\xe1\x18 R\tincidents\x120\n" +
 	"\x06limits\x18; \x01(\v2\x18.waypoint.machine.LimitsR\x06limits\x127\n" +
-	"\bpackages\x18\xbe\x06 \x01(\v2\x1a.waypoint.machine.PackagesR\bpackagesB\x0e\n" +
+	"\bpackages\x18\xbe\x06 \x01(\v2\x1a.waypoint.machine.PackagesR\bpackages\x12\x1a\n" +
+	"\bobserves\x18< \x01(\bR\bobservesB\x0e\n" +
 	"\f_cpu_percent\"\x94\x01\n" +
 	"\x06Limits\x12!\n" +
 	"\fmemory_bytes\x18\x01 \x01(\x04R\vmemoryBytes\x12!\n" +
@@ -3495,7 +3756,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x125\n" +
 	"\bpause_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\apauseAt\x12*\n" +
 	"\x11resume_free_bytes\x18\x03 \x01(\x04R\x0fresumeFreeBytes\x12\x19\n" +
-	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\xf1\x04\n" +
+	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\"\x87\x05\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x126\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1e.waypoint.machine.Drain.ReasonR\x06reason\x123\n" +
@@ -3510,18 +3771,19 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05force\x18\n" +
 	" \x01(\bR\x05force\x12\x14\n" +
 	"\x05patch\x18\v \x01(\bR\x05patch\x12\x1c\n" +
-	"\tpostponed\x18\f \x01(\bR\tpostponed\"o\n" +
+	"\tpostponed\x18\f \x01(\bR\tpostponed\"\x84\x01\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_MANUAL\x10\x01\x12\x11\n" +
 	"\rREASON_REBOOT\x10\x02\x12\x13\n" +
 	"\x0fREASON_SHUTDOWN\x10\x03\x12\x12\n" +
-	"\x0eREASON_UPGRADE\x10\x04\"Y\n" +
+	"\x0eREASON_UPGRADE\x10\x04\x12\x13\n" +
+	"\x0fREASON_IMPAIRED\x10\x05\"Y\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\x8f\x03\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\xc1\x03\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3534,7 +3796,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\vport_ranges\x187 \x03(\v2\x14.waypoint.port.RangeR\n" +
 	"portRanges\x12\"\n" +
 	"\fpatch_window\x18\xbe\x06 \x01(\tR\vpatchWindow\x12,\n" +
-	"\x11patching_declined\x18\xbf\x06 \x01(\bR\x10patchingDeclined\"\x9b\x01\n" +
+	"\x11patching_declined\x18\xbf\x06 \x01(\bR\x10patchingDeclined\x120\n" +
+	"\x14automatic_drains_off\x18\b \x01(\bR\x12automaticDrainsOff\"\x9b\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
 	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
@@ -3588,7 +3851,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\"\x14\n" +
 	"\x12GetSettingsRequest\"M\n" +
 	"\x13GetSettingsResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xa8\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xed\x02\n" +
 	"\x12SetSettingsRequest\x12\x1b\n" +
 	"\x06remote\x18\x01 \x01(\bH\x00R\x06remote\x88\x01\x01\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3597,9 +3860,11 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\tmesh_port\x18\x04 \x01(\rR\bmeshPort\x12\x18\n" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
 	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x12'\n" +
-	"\fpatch_window\x18\xbe\x06 \x01(\tH\x01R\vpatchWindow\x88\x01\x01B\t\n" +
+	"\fpatch_window\x18\xbe\x06 \x01(\tH\x01R\vpatchWindow\x88\x01\x01\x12.\n" +
+	"\x10automatic_drains\x18\a \x01(\bH\x02R\x0fautomaticDrains\x88\x01\x01B\t\n" +
 	"\a_remoteB\x0f\n" +
-	"\r_patch_window\"M\n" +
+	"\r_patch_windowB\x13\n" +
+	"\x11_automatic_drains\"M\n" +
 	"\x13SetSettingsResponse\x126\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"m\n" +
 	"\x0fRegisterRequest\x123\n" +
@@ -3683,7 +3948,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\fkeep_offline\x18\x8a\x05 \x01(\bR\vkeepOffline\x12#\n" +
 	"\rlargest_bytes\x18E \x03(\x04R\flargestBytes\x12%\n" +
 	"\x0epatch_round_id\x18\xbe\x06 \x01(\tR\fpatchRoundId\x12,\n" +
-	"\x11journaled_volumes\x18\x84\a \x03(\tR\x10journaledVolumes\"\xb5\x01\n" +
+	"\x11journaled_volumes\x18\x84\a \x03(\tR\x10journaledVolumes\"\xd1\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1b\n" +
@@ -3692,7 +3957,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"public_key\x18\x04 \x01(\fR\tpublicKey\x12\x1b\n" +
 	"\tstore_key\x18\x05 \x01(\fR\bstoreKey\x12\x12\n" +
 	"\x04down\x18\x06 \x01(\bR\x04down\x12\x18\n" +
-	"\adeposed\x18\a \x01(\bR\adeposed*F\n" +
+	"\adeposed\x18\a \x01(\bR\adeposed\x12\x1a\n" +
+	"\bisolated\x18\b \x01(\bR\bisolated*F\n" +
 	"\aNetwork\x12\x17\n" +
 	"\x13NETWORK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fNETWORK_NONE\x10\x01\x12\x10\n" +
@@ -3740,166 +4006,173 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 	return file_api_machinepb_machine_proto_rawDescData
 }
 
-var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
-	(Incident_Resource)(0),        // 1: waypoint.machine.Incident.Resource
-	(Incident_Action)(0),          // 2: waypoint.machine.Incident.Action
-	(Drain_Reason)(0),             // 3: waypoint.machine.Drain.Reason
-	(Drain_Phase)(0),              // 4: waypoint.machine.Drain.Phase
-	(Workload_Outcome)(0),         // 5: waypoint.machine.Workload.Outcome
-	(Finding_Effect)(0),           // 6: waypoint.machine.Finding.Effect
-	(*Machine)(nil),               // 7: waypoint.machine.Machine
-	(*Facts)(nil),                 // 8: waypoint.machine.Facts
-	(*Limits)(nil),                // 9: waypoint.machine.Limits
-	(*Incident)(nil),              // 10: waypoint.machine.Incident
-	(*Growth)(nil),                // 11: waypoint.machine.Growth
-	(*Drain)(nil),                 // 12: waypoint.machine.Drain
-	(*Settings)(nil),              // 13: waypoint.machine.Settings
-	(*Labels)(nil),                // 14: waypoint.machine.Labels
-	(*Status)(nil),                // 15: waypoint.machine.Status
-	(*Workload)(nil),              // 16: waypoint.machine.Workload
-	(*Finding)(nil),               // 17: waypoint.machine.Finding
-	(*Check)(nil),                 // 18: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 19: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 20: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 21: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 22: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 23: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 24: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 25: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 26: waypoint.machine.RemoveResponse
-	(*LabelRequest)(nil),          // 27: waypoint.machine.LabelRequest
-	(*LabelResponse)(nil),         // 28: waypoint.machine.LabelResponse
-	(*ListRequest)(nil),           // 29: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 30: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 31: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 32: waypoint.machine.CheckResponse
-	(*TrialRequest)(nil),          // 33: waypoint.machine.TrialRequest
-	(*TrialResponse)(nil),         // 34: waypoint.machine.TrialResponse
-	(*TrialResult)(nil),           // 35: waypoint.machine.TrialResult
-	(*TrialFinding)(nil),          // 36: waypoint.machine.TrialFinding
-	(*DrainRequest)(nil),          // 37: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 38: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 39: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 40: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 41: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 42: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 43: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 44: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 45: waypoint.machine.Peer
-	nil,                           // 46: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 47: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 48: waypoint.machine.Status.LabelsEntry
-	nil,                           // 49: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 51: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 52: waypoint.copies.StoreFacts
-	(*Packages)(nil),              // 53: waypoint.machine.Packages
-	(*apppb.Ref)(nil),             // 54: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 55: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 56: waypoint.deployment.Cause
-	(*PatchRound)(nil),            // 57: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),       // 58: waypoint.copies.Volume
-	(*PatchRequest)(nil),          // 59: waypoint.machine.PatchRequest
-	(*RebootRequest)(nil),         // 60: waypoint.machine.RebootRequest
-	(*PatchResponse)(nil),         // 61: waypoint.machine.PatchResponse
-	(*RebootResponse)(nil),        // 62: waypoint.machine.RebootResponse
+	(Impairment_Cause)(0),         // 1: waypoint.machine.Impairment.Cause
+	(Incident_Resource)(0),        // 2: waypoint.machine.Incident.Resource
+	(Incident_Action)(0),          // 3: waypoint.machine.Incident.Action
+	(Drain_Reason)(0),             // 4: waypoint.machine.Drain.Reason
+	(Drain_Phase)(0),              // 5: waypoint.machine.Drain.Phase
+	(Workload_Outcome)(0),         // 6: waypoint.machine.Workload.Outcome
+	(Finding_Effect)(0),           // 7: waypoint.machine.Finding.Effect
+	(*Machine)(nil),               // 8: waypoint.machine.Machine
+	(*Impairment)(nil),            // 9: waypoint.machine.Impairment
+	(*Facts)(nil),                 // 10: waypoint.machine.Facts
+	(*Limits)(nil),                // 11: waypoint.machine.Limits
+	(*Incident)(nil),              // 12: waypoint.machine.Incident
+	(*Growth)(nil),                // 13: waypoint.machine.Growth
+	(*Drain)(nil),                 // 14: waypoint.machine.Drain
+	(*Settings)(nil),              // 15: waypoint.machine.Settings
+	(*Labels)(nil),                // 16: waypoint.machine.Labels
+	(*Status)(nil),                // 17: waypoint.machine.Status
+	(*Workload)(nil),              // 18: waypoint.machine.Workload
+	(*Finding)(nil),               // 19: waypoint.machine.Finding
+	(*Check)(nil),                 // 20: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 21: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 22: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 23: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 24: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 25: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 26: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 27: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 28: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 29: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 30: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 31: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 32: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 33: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 34: waypoint.machine.CheckResponse
+	(*TrialRequest)(nil),          // 35: waypoint.machine.TrialRequest
+	(*TrialResponse)(nil),         // 36: waypoint.machine.TrialResponse
+	(*TrialResult)(nil),           // 37: waypoint.machine.TrialResult
+	(*TrialFinding)(nil),          // 38: waypoint.machine.TrialFinding
+	(*DrainRequest)(nil),          // 39: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 40: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 41: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 42: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 43: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 44: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 45: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 46: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 47: waypoint.machine.Peer
+	nil,                           // 48: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 49: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 50: waypoint.machine.Status.LabelsEntry
+	nil,                           // 51: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 53: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 54: waypoint.copies.StoreFacts
+	(*Packages)(nil),              // 55: waypoint.machine.Packages
+	(*apppb.Ref)(nil),             // 56: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 57: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 58: waypoint.deployment.Cause
+	(*PatchRound)(nil),            // 59: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),       // 60: waypoint.copies.Volume
+	(*PatchRequest)(nil),          // 61: waypoint.machine.PatchRequest
+	(*RebootRequest)(nil),         // 62: waypoint.machine.RebootRequest
+	(*PatchResponse)(nil),         // 63: waypoint.machine.PatchResponse
+	(*RebootResponse)(nil),        // 64: waypoint.machine.RebootResponse
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
-	8,  // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	50, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
-	12, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	50, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	50, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
-	50, // 5: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	51, // 6: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	52, // 7: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
-	10, // 8: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
-	9,  // 9: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	53, // 10: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
-	50, // 11: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
-	1,  // 12: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
-	2,  // 13: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	54, // 14: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
-	11, // 15: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
-	50, // 16: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
-	3,  // 17: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
-	4,  // 18: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	50, // 19: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	50, // 20: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
-	0,  // 21: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	14, // 22: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	55, // 23: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	46, // 24: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	7,  // 25: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	47, // 26: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	16, // 27: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	48, // 28: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	54, // 29: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	5,  // 30: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
-	6,  // 31: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	54, // 32: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	17, // 33: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	13, // 34: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 35: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	13, // 36: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	7,  // 37: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	7,  // 38: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	49, // 39: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	14, // 40: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	15, // 41: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	13, // 42: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	32, // 43: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	56, // 44: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	57, // 45: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
-	18, // 46: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	17, // 47: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	35, // 48: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
-	36, // 49: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
-	36, // 50: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
-	3,  // 51: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	7,  // 52: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	7,  // 53: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 54: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	7,  // 55: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	13, // 56: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	45, // 57: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	58, // 58: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	19, // 59: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	21, // 60: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	23, // 61: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	25, // 62: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	27, // 63: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	29, // 64: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	31, // 65: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	33, // 66: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
-	37, // 67: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	39, // 68: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	59, // 69: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
-	60, // 70: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
-	41, // 71: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	43, // 72: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	20, // 73: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	22, // 74: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	24, // 75: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	26, // 76: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	28, // 77: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	30, // 78: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	32, // 79: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	34, // 80: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
-	38, // 81: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	40, // 82: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	61, // 83: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
-	62, // 84: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
-	42, // 85: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	44, // 86: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	73, // [73:87] is the sub-list for method output_type
-	59, // [59:73] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	10, // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
+	52, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	14, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
+	52, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	52, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	9,  // 5: waypoint.machine.Machine.impairment:type_name -> waypoint.machine.Impairment
+	52, // 6: waypoint.machine.Machine.recovered_at:type_name -> google.protobuf.Timestamp
+	52, // 7: waypoint.machine.Machine.auto_drained_at:type_name -> google.protobuf.Timestamp
+	1,  // 8: waypoint.machine.Impairment.cause:type_name -> waypoint.machine.Impairment.Cause
+	52, // 9: waypoint.machine.Impairment.since:type_name -> google.protobuf.Timestamp
+	52, // 10: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	53, // 11: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	54, // 12: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	12, // 13: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
+	11, // 14: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
+	55, // 15: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
+	52, // 16: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	2,  // 17: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
+	3,  // 18: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
+	56, // 19: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	13, // 20: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
+	52, // 21: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	4,  // 22: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
+	5,  // 23: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
+	52, // 24: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	52, // 25: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	0,  // 26: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
+	16, // 27: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	57, // 28: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	48, // 29: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	8,  // 30: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	49, // 31: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	18, // 32: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	50, // 33: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	56, // 34: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	6,  // 35: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	7,  // 36: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	56, // 37: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	19, // 38: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	15, // 39: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 40: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	15, // 41: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	8,  // 42: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	8,  // 43: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	51, // 44: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	16, // 45: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	17, // 46: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	15, // 47: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	34, // 48: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	58, // 49: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	59, // 50: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
+	20, // 51: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	19, // 52: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	37, // 53: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
+	38, // 54: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
+	38, // 55: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
+	4,  // 56: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	8,  // 57: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 58: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	10, // 59: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	8,  // 60: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	15, // 61: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	47, // 62: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	60, // 63: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	21, // 64: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	23, // 65: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	25, // 66: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	27, // 67: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	29, // 68: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	31, // 69: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	33, // 70: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	35, // 71: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
+	39, // 72: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	41, // 73: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	61, // 74: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
+	62, // 75: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
+	43, // 76: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	45, // 77: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	22, // 78: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	24, // 79: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	26, // 80: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	28, // 81: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	30, // 82: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	32, // 83: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	34, // 84: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	36, // 85: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	40, // 86: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	42, // 87: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	63, // 88: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
+	64, // 89: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
+	44, // 90: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	46, // 91: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	78, // [78:92] is the sub-list for method output_type
+	64, // [64:78] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -3908,15 +4181,15 @@ func file_api_machinepb_machine_proto_init() {
 		return
 	}
 	file_api_machinepb_patch_proto_init()
-	file_api_machinepb_machine_proto_msgTypes[1].OneofWrappers = []any{}
-	file_api_machinepb_machine_proto_msgTypes[14].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[2].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   43,
+			NumEnums:      8,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1929,14 +1929,17 @@ func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
 // ConnectRequest asks an instance's home node for a connection to a port of the
 // instance, which the asking node waits for.
 type ConnectRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	Port          uint32                 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`                                    // 0: the one that the app was told to listen on
-	Ticket        []byte                 `protobuf:"bytes,3,opt,name=ticket,proto3" json:"ticket,omitempty"`                                 // 16 random bytes
-	NodeId        string                 `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`                   // the asking node
-	ServerAddr    string                 `protobuf:"bytes,5,opt,name=server_addr,json=serverAddr,proto3" json:"server_addr,omitempty"`       // its address
-	DirectSocket  string                 `protobuf:"bytes,6,opt,name=direct_socket,json=directSocket,proto3" json:"direct_socket,omitempty"` // see waypoint.entrypoint.Connect
-	Published     bool                   `protobuf:"varint,55,opt,name=published,proto3" json:"published,omitempty"`                         // likewise
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId   string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Port         uint32                 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`                                    // 0: the one that the app was told to listen on
+	Ticket       []byte                 `protobuf:"bytes,3,opt,name=ticket,proto3" json:"ticket,omitempty"`                                 // 16 random bytes
+	NodeId       string                 `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`                   // the asking node
+	ServerAddr   string                 `protobuf:"bytes,5,opt,name=server_addr,json=serverAddr,proto3" json:"server_addr,omitempty"`       // its address
+	DirectSocket string                 `protobuf:"bytes,6,opt,name=direct_socket,json=directSocket,proto3" json:"direct_socket,omitempty"` // see waypoint.entrypoint.Connect
+	Published    bool                   `protobuf:"varint,55,opt,name=published,proto3" json:"published,omitempty"`                         // likewise
+	// detour says that the asking node does not reach the instance's home node. The receiver connects to the instance by
+	// itself, and relays. Release 0.6 refuses that, as it does for any instance that is not attached to it.
+	Detour        bool `protobuf:"varint,7,opt,name=detour,proto3" json:"detour,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2016,6 +2019,13 @@ func (x *ConnectRequest) GetDirectSocket() string {
 func (x *ConnectRequest) GetPublished() bool {
 	if x != nil {
 		return x.Published
+	}
+	return false
+}
+
+func (x *ConnectRequest) GetDetour() bool {
+	if x != nil {
+		return x.Detour
 	}
 	return false
 }
@@ -2279,6 +2289,136 @@ func (x *ProbeURLResponse) GetError() string {
 	return ""
 }
 
+// ConfirmWritesRequest asks the receiver to call machinelink.LinkService.Confirm, with these fields, on a machine that
+// the caller does not reach.
+type ConfirmWritesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machine       string                 `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	VolumeId      string                 `protobuf:"bytes,2,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	BootId        string                 `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	Patient       bool                   `protobuf:"varint,5,opt,name=patient,proto3" json:"patient,omitempty"`
+	Ticket        uint64                 `protobuf:"varint,6,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmWritesRequest) Reset() {
+	*x = ConfirmWritesRequest{}
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmWritesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmWritesRequest) ProtoMessage() {}
+
+func (x *ConfirmWritesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmWritesRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmWritesRequest) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ConfirmWritesRequest) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *ConfirmWritesRequest) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+func (x *ConfirmWritesRequest) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ConfirmWritesRequest) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+func (x *ConfirmWritesRequest) GetPatient() bool {
+	if x != nil {
+		return x.Patient
+	}
+	return false
+}
+
+func (x *ConfirmWritesRequest) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+type ConfirmWritesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PendingTicket uint64                 `protobuf:"varint,1,opt,name=pending_ticket,json=pendingTicket,proto3" json:"pending_ticket,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmWritesResponse) Reset() {
+	*x = ConfirmWritesResponse{}
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmWritesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmWritesResponse) ProtoMessage() {}
+
+func (x *ConfirmWritesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmWritesResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmWritesResponse) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *ConfirmWritesResponse) GetPendingTicket() uint64 {
+	if x != nil {
+		return x.PendingTicket
+	}
+	return 0
+}
+
 type JobOutputRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -2289,7 +2429,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2441,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2454,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -2343,7 +2483,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2495,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2508,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2407,7 +2547,7 @@ type JournalProgressRequest struct {
 
 func (x *JournalProgressRequest) Reset() {
 	*x = JournalProgressRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2559,7 @@ func (x *JournalProgressRequest) String() string {
 func (*JournalProgressRequest) ProtoMessage() {}
 
 func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2572,7 @@ func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressRequest.ProtoReflect.Descriptor instead.
 func (*JournalProgressRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{42}
 }
 
 type JournalProgressResponse struct {
@@ -2444,7 +2584,7 @@ type JournalProgressResponse struct {
 
 func (x *JournalProgressResponse) Reset() {
 	*x = JournalProgressResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2596,7 @@ func (x *JournalProgressResponse) String() string {
 func (*JournalProgressResponse) ProtoMessage() {}
 
 func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2609,7 @@ func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressResponse.ProtoReflect.Descriptor instead.
 func (*JournalProgressResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JournalProgressResponse) GetWorkspaces() []*journalpb.Progress {
@@ -2490,7 +2630,7 @@ type JournalActionRequest struct {
 
 func (x *JournalActionRequest) Reset() {
 	*x = JournalActionRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[42]
+	mi := &file_api_nodepb_node_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2642,7 @@ func (x *JournalActionRequest) String() string {
 func (*JournalActionRequest) ProtoMessage() {}
 
 func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[42]
+	mi := &file_api_nodepb_node_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2655,7 @@ func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionRequest.ProtoReflect.Descriptor instead.
 func (*JournalActionRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{42}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JournalActionRequest) GetInstanceId() string {
@@ -2541,7 +2681,7 @@ type JournalActionResponse struct {
 
 func (x *JournalActionResponse) Reset() {
 	*x = JournalActionResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[43]
+	mi := &file_api_nodepb_node_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2693,7 @@ func (x *JournalActionResponse) String() string {
 func (*JournalActionResponse) ProtoMessage() {}
 
 func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[43]
+	mi := &file_api_nodepb_node_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2706,7 @@ func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionResponse.ProtoReflect.Descriptor instead.
 func (*JournalActionResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{43}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JournalActionResponse) GetOutput() string {
@@ -2718,7 +2858,7 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12\x14\n" +
 	"\x05steps\x18\x04 \x01(\rR\x05steps\"M\n" +
 	"\x12CountLinesResponse\x127\n" +
-	"\vdeployments\x18\x01 \x03(\v2\x15.waypoint.logs.VolumeR\vdeployments\"\xda\x01\n" +
+	"\vdeployments\x18\x01 \x03(\v2\x15.waypoint.logs.VolumeR\vdeployments\"\xf2\x01\n" +
 	"\x0eConnectRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -2728,7 +2868,8 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\vserver_addr\x18\x05 \x01(\tR\n" +
 	"serverAddr\x12#\n" +
 	"\rdirect_socket\x18\x06 \x01(\tR\fdirectSocket\x12\x1c\n" +
-	"\tpublished\x187 \x01(\bR\tpublished\"\x11\n" +
+	"\tpublished\x187 \x01(\bR\tpublished\x12\x16\n" +
+	"\x06detour\x18\a \x01(\bR\x06detour\"\x11\n" +
 	"\x0fConnectResponse\"\xc4\x01\n" +
 	"\fDrainRequest\x12#\n" +
 	"\rdeployment_id\x18\x01 \x01(\tR\fdeploymentId\x12\x1f\n" +
@@ -2743,7 +2884,18 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x0fProbeURLRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"(\n" +
 	"\x10ProbeURLResponse\x12\x14\n" +
-	"\x05error\x18\x01 \x01(\tR\x05error\"\\\n" +
+	"\x05error\x18\x01 \x01(\tR\x05error\"\xb8\x01\n" +
+	"\x14ConfirmWritesRequest\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\tR\amachine\x12\x1b\n" +
+	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x04R\n" +
+	"generation\x12\x17\n" +
+	"\aboot_id\x18\x04 \x01(\tR\x06bootId\x12\x18\n" +
+	"\apatient\x18\x05 \x01(\bR\apatient\x12\x16\n" +
+	"\x06ticket\x18\x06 \x01(\x04R\x06ticket\">\n" +
+	"\x15ConfirmWritesResponse\x12%\n" +
+	"\x0epending_ticket\x18\x01 \x01(\x04R\rpendingTicket\"\\\n" +
 	"\x10JobOutputRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\"s\n" +
@@ -2762,7 +2914,7 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"instanceId\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\"/\n" +
 	"\x15JournalActionResponse\x12\x16\n" +
-	"\x06output\x18\x01 \x01(\tR\x06output2\x90\x0e\n" +
+	"\x06output\x18\x01 \x01(\tR\x06output2\xf7\x0e\n" +
 	"\vNodeService\x12M\n" +
 	"\x05Apply\x12\x1b.waypoint.node.ApplyRequest\x1a\x1c.waypoint.node.ApplyResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12Y\n" +
@@ -2799,6 +2951,8 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x05Drain\x12\x1b.waypoint.node.DrainRequest\x1a\x1c.waypoint.node.DrainResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12V\n" +
 	"\bProbeURL\x12\x1e.waypoint.node.ProbeURLRequest\x1a\x1f.waypoint.node.ProbeURLResponse\"\t\xea\xe0\x18\x05\n" +
+	"\x01\x05\x10\x04\x12e\n" +
+	"\rConfirmWrites\x12#.waypoint.node.ConfirmWritesRequest\x1a$.waypoint.node.ConfirmWritesResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12k\n" +
 	"\x0fJournalProgress\x12%.waypoint.node.JournalProgressRequest\x1a&.waypoint.node.JournalProgressResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x05\x10\x04\x12e\n" +
@@ -2819,7 +2973,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -2859,69 +3013,71 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*DrainResponse)(nil),                 // 35: waypoint.node.DrainResponse
 	(*ProbeURLRequest)(nil),               // 36: waypoint.node.ProbeURLRequest
 	(*ProbeURLResponse)(nil),              // 37: waypoint.node.ProbeURLResponse
-	(*JobOutputRequest)(nil),              // 38: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 39: waypoint.node.JobOutputResponse
-	(*JournalProgressRequest)(nil),        // 40: waypoint.node.JournalProgressRequest
-	(*JournalProgressResponse)(nil),       // 41: waypoint.node.JournalProgressResponse
-	(*JournalActionRequest)(nil),          // 42: waypoint.node.JournalActionRequest
-	(*JournalActionResponse)(nil),         // 43: waypoint.node.JournalActionResponse
-	nil,                                   // 44: waypoint.node.HealthResponse.ServersEntry
-	nil,                                   // 45: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 46: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 47: waypoint.command.Result
-	(*runnerpb.Look)(nil),                 // 48: waypoint.runner.Look
-	(*clusterpb.UserStream)(nil),          // 49: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 50: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 51: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 52: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 53: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 54: waypoint.cluster.LogStatus
-	(*runnerpb.Looked)(nil),               // 55: waypoint.runner.Looked
-	(*runnerpb.Disk)(nil),                 // 56: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 57: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 58: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 59: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 60: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 61: waypoint.logs.Volume
-	(*journalpb.Progress)(nil),            // 62: waypoint.journal.Progress
-	(*clusterpb.Health)(nil),              // 63: waypoint.cluster.Health
-	(*clusterpb.AcceptClockRequest)(nil),  // 64: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 65: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 66: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 67: waypoint.exec.Output
+	(*ConfirmWritesRequest)(nil),          // 38: waypoint.node.ConfirmWritesRequest
+	(*ConfirmWritesResponse)(nil),         // 39: waypoint.node.ConfirmWritesResponse
+	(*JobOutputRequest)(nil),              // 40: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 41: waypoint.node.JobOutputResponse
+	(*JournalProgressRequest)(nil),        // 42: waypoint.node.JournalProgressRequest
+	(*JournalProgressResponse)(nil),       // 43: waypoint.node.JournalProgressResponse
+	(*JournalActionRequest)(nil),          // 44: waypoint.node.JournalActionRequest
+	(*JournalActionResponse)(nil),         // 45: waypoint.node.JournalActionResponse
+	nil,                                   // 46: waypoint.node.HealthResponse.ServersEntry
+	nil,                                   // 47: waypoint.node.Vitals.CertificatesEntry
+	(*commandpb.Command)(nil),             // 48: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 49: waypoint.command.Result
+	(*runnerpb.Look)(nil),                 // 50: waypoint.runner.Look
+	(*clusterpb.UserStream)(nil),          // 51: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 52: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 53: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 54: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 55: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 56: waypoint.cluster.LogStatus
+	(*runnerpb.Looked)(nil),               // 57: waypoint.runner.Looked
+	(*runnerpb.Disk)(nil),                 // 58: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 59: waypoint.runner.Disks
+	(*apppb.Ref)(nil),                     // 60: waypoint.app.Ref
+	(*deploymentpb.Fence)(nil),            // 61: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 62: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 63: waypoint.logs.Volume
+	(*journalpb.Progress)(nil),            // 64: waypoint.journal.Progress
+	(*clusterpb.Health)(nil),              // 65: waypoint.cluster.Health
+	(*clusterpb.AcceptClockRequest)(nil),  // 66: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 67: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 68: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 69: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	46, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	47, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
-	44, // 2: waypoint.node.HealthResponse.servers:type_name -> waypoint.node.HealthResponse.ServersEntry
+	48, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	49, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	46, // 2: waypoint.node.HealthResponse.servers:type_name -> waypoint.node.HealthResponse.ServersEntry
 	14, // 3: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
 	16, // 4: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	48, // 5: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
-	49, // 6: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	50, // 7: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	51, // 8: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	52, // 9: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	53, // 10: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	54, // 11: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	50, // 5: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
+	51, // 6: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	52, // 7: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	53, // 8: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	54, // 9: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	55, // 10: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	56, // 11: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
 	19, // 12: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
 	18, // 13: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
-	55, // 14: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
-	56, // 15: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	57, // 16: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	45, // 17: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	57, // 14: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
+	58, // 15: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	59, // 16: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	47, // 17: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
 	20, // 18: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	58, // 19: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	60, // 19: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
 	21, // 20: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	50, // 21: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	50, // 22: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	52, // 21: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	52, // 22: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
 	24, // 23: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	59, // 24: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	60, // 25: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	61, // 26: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	58, // 27: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	59, // 28: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	62, // 29: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
-	63, // 30: waypoint.node.HealthResponse.ServersEntry.value:type_name -> waypoint.cluster.Health
+	61, // 24: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	62, // 25: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	63, // 26: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	60, // 27: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	61, // 28: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	64, // 29: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
+	65, // 30: waypoint.node.HealthResponse.ServersEntry.value:type_name -> waypoint.cluster.Health
 	22, // 31: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
 	0,  // 32: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
 	2,  // 33: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
@@ -2929,42 +3085,44 @@ var file_api_nodepb_node_proto_depIdxs = []int32{
 	6,  // 35: waypoint.node.NodeService.Health:input_type -> waypoint.node.HealthRequest
 	8,  // 36: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
 	10, // 37: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	64, // 38: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	66, // 38: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
 	12, // 39: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
 	15, // 40: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
 	23, // 41: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
 	26, // 42: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
 	28, // 43: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
 	30, // 44: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	65, // 45: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	67, // 45: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
 	32, // 46: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
 	34, // 47: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
 	36, // 48: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	40, // 49: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
-	42, // 50: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
-	38, // 51: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 52: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 53: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 54: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 55: waypoint.node.NodeService.Health:output_type -> waypoint.node.HealthResponse
-	9,  // 56: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	11, // 57: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	66, // 58: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	13, // 59: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	17, // 60: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	25, // 61: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	27, // 62: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	29, // 63: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	31, // 64: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	67, // 65: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	33, // 66: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	35, // 67: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	37, // 68: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	41, // 69: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
-	43, // 70: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
-	39, // 71: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	52, // [52:72] is the sub-list for method output_type
-	32, // [32:52] is the sub-list for method input_type
+	38, // 49: waypoint.node.NodeService.ConfirmWrites:input_type -> waypoint.node.ConfirmWritesRequest
+	42, // 50: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
+	44, // 51: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
+	40, // 52: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 53: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 54: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 55: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 56: waypoint.node.NodeService.Health:output_type -> waypoint.node.HealthResponse
+	9,  // 57: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	11, // 58: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	68, // 59: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	13, // 60: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	17, // 61: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	25, // 62: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	27, // 63: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	29, // 64: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	31, // 65: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	69, // 66: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	33, // 67: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	35, // 68: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	37, // 69: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	39, // 70: waypoint.node.NodeService.ConfirmWrites:output_type -> waypoint.node.ConfirmWritesResponse
+	43, // 71: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
+	45, // 72: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
+	41, // 73: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	53, // [53:74] is the sub-list for method output_type
+	32, // [32:53] is the sub-list for method input_type
 	32, // [32:32] is the sub-list for extension type_name
 	32, // [32:32] is the sub-list for extension extendee
 	0,  // [0:32] is the sub-list for field type_name
@@ -2982,7 +3140,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

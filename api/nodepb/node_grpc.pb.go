@@ -40,6 +40,7 @@ const (
 	NodeService_Connect_FullMethodName         = "/waypoint.node.NodeService/Connect"
 	NodeService_Drain_FullMethodName           = "/waypoint.node.NodeService/Drain"
 	NodeService_ProbeURL_FullMethodName        = "/waypoint.node.NodeService/ProbeURL"
+	NodeService_ConfirmWrites_FullMethodName   = "/waypoint.node.NodeService/ConfirmWrites"
 	NodeService_JournalProgress_FullMethodName = "/waypoint.node.NodeService/JournalProgress"
 	NodeService_JournalAction_FullMethodName   = "/waypoint.node.NodeService/JournalAction"
 	NodeService_JobOutput_FullMethodName       = "/waypoint.node.NodeService/JobOutput"
@@ -79,6 +80,8 @@ type NodeServiceClient interface {
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	// ProbeURL is called by the leader. Since version 4.
 	ProbeURL(ctx context.Context, in *ProbeURLRequest, opts ...grpc.CallOption) (*ProbeURLResponse, error)
+	// ConfirmWrites is called by edges. Release 0.6 lacks the method.
+	ConfirmWrites(ctx context.Context, in *ConfirmWritesRequest, opts ...grpc.CallOption) (*ConfirmWritesResponse, error)
 	// JournalProgress is answered by the leader only. Since version 7, as is the next.
 	JournalProgress(ctx context.Context, in *JournalProgressRequest, opts ...grpc.CallOption) (*JournalProgressResponse, error)
 	// JournalAction leaves no record, unlike Exec, because the leader calls it every few seconds.
@@ -276,6 +279,16 @@ func (c *nodeServiceClient) ProbeURL(ctx context.Context, in *ProbeURLRequest, o
 	return out, nil
 }
 
+func (c *nodeServiceClient) ConfirmWrites(ctx context.Context, in *ConfirmWritesRequest, opts ...grpc.CallOption) (*ConfirmWritesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmWritesResponse)
+	err := c.cc.Invoke(ctx, NodeService_ConfirmWrites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeServiceClient) JournalProgress(ctx context.Context, in *JournalProgressRequest, opts ...grpc.CallOption) (*JournalProgressResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JournalProgressResponse)
@@ -349,6 +362,8 @@ type NodeServiceServer interface {
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	// ProbeURL is called by the leader. Since version 4.
 	ProbeURL(context.Context, *ProbeURLRequest) (*ProbeURLResponse, error)
+	// ConfirmWrites is called by edges. Release 0.6 lacks the method.
+	ConfirmWrites(context.Context, *ConfirmWritesRequest) (*ConfirmWritesResponse, error)
 	// JournalProgress is answered by the leader only. Since version 7, as is the next.
 	JournalProgress(context.Context, *JournalProgressRequest) (*JournalProgressResponse, error)
 	// JournalAction leaves no record, unlike Exec, because the leader calls it every few seconds.
@@ -414,6 +429,9 @@ func (UnimplementedNodeServiceServer) Drain(context.Context, *DrainRequest) (*Dr
 }
 func (UnimplementedNodeServiceServer) ProbeURL(context.Context, *ProbeURLRequest) (*ProbeURLResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProbeURL not implemented")
+}
+func (UnimplementedNodeServiceServer) ConfirmWrites(context.Context, *ConfirmWritesRequest) (*ConfirmWritesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmWrites not implemented")
 }
 func (UnimplementedNodeServiceServer) JournalProgress(context.Context, *JournalProgressRequest) (*JournalProgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JournalProgress not implemented")
@@ -733,6 +751,24 @@ func _NodeService_ProbeURL_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_ConfirmWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmWritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).ConfirmWrites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_ConfirmWrites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).ConfirmWrites(ctx, req.(*ConfirmWritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _NodeService_JournalProgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JournalProgressRequest)
 	if err := dec(in); err != nil {
@@ -846,6 +882,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ProbeURL",
 			Handler:    _NodeService_ProbeURL_Handler,
+		},
+		{
+			MethodName: "ConfirmWrites",
+			Handler:    _NodeService_ConfirmWrites_Handler,
 		},
 		{
 			MethodName: "JournalProgress",
