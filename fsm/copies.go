@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/commandpb"
@@ -99,7 +97,7 @@ func copiesConfirmers(o *op, c *commandpb.CopiesConfirmers) (*commandpb.Result, 
 	return saveCopies(o, v), nil
 }
 
-// copiesAdvance takes the steps that are due in a workspace, or records which machines are down.
+// copiesAdvance takes the steps that are due in a workspace, or records the health of machines.
 func copiesAdvance(o *op, c *commandpb.CopiesAdvance) (*commandpb.Result, error) {
 	if err := o.leaderOnly(); err != nil {
 		return nil, err
@@ -108,33 +106,13 @@ func copiesAdvance(o *op, c *commandpb.CopiesAdvance) (*commandpb.Result, error)
 	if c.GetProject() != "" {
 		differs = advanceCopies(o, c.GetProject(), c.GetWorkspace())
 	} else {
-		differs = markMachines(o, c.GetDown(), c.GetLost())
+		differs = markMachines(o, c)
 		advanceWorkspaces(o, o.AllCopies())
 	}
 	if !differs {
 		return unchanged(), nil
 	}
 	return done(), nil
-}
-
-// markMachines records which machines are down, and which of those are lost. It reports whether that is news.
-func markMachines(o *op, down, lost []string) (differs bool) {
-	for _, old := range o.Machines() {
-		row := proto.CloneOf(old)
-		isDown := slices.Contains(down, row.GetName())
-		row.Lost = isDown && slices.Contains(lost, row.GetName())
-		switch {
-		case !isDown:
-			row.DownSince = nil
-		case row.GetDownSince() == nil:
-			row.DownSince = o.now
-		}
-		if !proto.Equal(row, old) {
-			state.Put(o.WriteTx, row)
-			differs = true
-		}
-	}
-	return differs
 }
 
 // forgetHolder takes a removed machine out of all volumes, and hands those over that it has written to.
@@ -163,7 +141,7 @@ func advanceWorkspaces(o *op, volumes []*copiespb.Volume) {
 // recoverCopies is for a state from which the cluster is recovered. That state may be old, so no copy takes over until
 // the volume's writer has named the confirmers again.
 func recoverCopies(o *op) {
-	markMachines(o, nil, nil)
+	markMachines(o, &commandpb.CopiesAdvance{})
 	for _, v := range o.AllCopies() {
 		// The fill may have ended since. The row would let another pass overwrite what the apps have written, or have
 		// the volume deleted as abandoned. Machines keep the files of a volume that has no row.

@@ -58,6 +58,9 @@ func instanceAttach(o *op, c *commandpb.InstanceAttach) (*commandpb.Result, erro
 	row.ExitCode = 0
 	row.AskedToEnd = false
 	row.Halted = instance.GetHalted() && o.active(nodeVersion8)
+	if !o.active(nodeVersion9) {
+		row.LostNames = nil
+	}
 	row.StartedAt = o.now
 	row.AttachedAt = o.now
 	row.ChangedAt = o.now
@@ -156,6 +159,9 @@ func instanceUpdate(o *op, c *commandpb.InstanceUpdate) (*commandpb.Result, erro
 			row.Sleeps = c.GetSleeps()
 		}
 		row.Halted = c.GetHalted() && o.active(nodeVersion8)
+		if o.active(nodeVersion9) {
+			row.LostNames = c.GetLostNames()
+		}
 	case deploymentpb.InstanceState_INSTANCE_STATE_EXITED:
 		row.ChildPid = 0
 		row.ChildStarts = max(c.GetChildStarts(), old.GetChildStarts())

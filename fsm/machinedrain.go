@@ -17,6 +17,7 @@ const (
 	forReboot   = machinepb.Drain_REASON_REBOOT
 	forShutdown = machinepb.Drain_REASON_SHUTDOWN
 	forUpgrade  = machinepb.Drain_REASON_UPGRADE
+	forImpaired = machinepb.Drain_REASON_IMPAIRED
 
 	draining = machinepb.Drain_PHASE_DRAINING
 	drained  = machinepb.Drain_PHASE_DRAINED
@@ -52,6 +53,9 @@ func machineDrain(o *op, c *commandpb.MachineDrain) (*commandpb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.GetReason() == forImpaired {
+		noteAutomaticDrain(o, row)
+	}
 	// The only machine of a cluster is always rebooted with force, so it takes a second request to end the waiting.
 	isUrgent := c.GetReason() == forShutdown || (c.GetForce() && old.GetDrain().GetPostponed())
 	row.Drain.Postponed = !isUrgent && isPostponed(o, row)
@@ -74,7 +78,7 @@ func errNeverReported(machine string) error {
 // no more jobs, so it could wait forever for one that reverts an update.
 func isPostponed(o *op, row *machinepb.Machine) bool {
 	reason := row.GetDrain().GetReason()
-	canWait := row.GetDownSince() == nil && (reason == forManual || reason == forReboot)
+	canWait := !isUnhealthy(row) && (reason == forManual || reason == forReboot)
 	return canWait && !o.Drained(row.GetName()) && len(o.DelayingDrain(row.GetName())) > 0
 }
 
@@ -92,8 +96,15 @@ func beginPostponedDrain(o *op, _ *jobpb.Job) {
 
 // checkDrainRequest refuses an incomplete command, and one that asks for more than a machine service may.
 func checkDrainRequest(o *op, c *commandpb.MachineDrain) error {
-	if c.GetId() == "" || c.GetReason() < forManual || c.GetReason() > forUpgrade {
+	lastReason := forUpgrade
+	if o.active(nodeVersion9) {
+		lastReason = forImpaired
+	}
+	if c.GetId() == "" || c.GetReason() < forManual || c.GetReason() > lastReason {
 		return errs.New(errs.Invalid, "a drain needs an ID and a known reason")
+	}
+	if c.GetReason() == forImpaired {
+		return checkAutomaticDrain(o, c.GetName())
 	}
 	if o.caller.kind() != authpb.TokenKind_TOKEN_KIND_MACHINE {
 		return nil
@@ -153,6 +164,8 @@ func describeDrain(drain *machinepb.Drain) string {
 		return "is drained for a shutdown"
 	case forUpgrade:
 		return "is drained for an upgrade"
+	case forImpaired:
+		return "is drained because of a fault"
 	}
 	return "is drained"
 }
@@ -166,7 +179,7 @@ func combineDrains(name string, has, asked *machinepb.Drain) (*machinepb.Drain, 
 		return asked, nil
 	case has.GetPhase() == resuming && was == forShutdown && wanted == forShutdown:
 		return shutdownAgain(name, has, asked)
-	case has.GetPhase() == resuming:
+	case has.GetPhase() == resuming, was == forImpaired: // What an admin asks for may be the cure.
 		return asked, nil
 	case was == wanted: // Repeating a drain with force is the way to end its waiting.
 		again := proto.CloneOf(has)
@@ -262,6 +275,9 @@ func machineResume(o *op, c *commandpb.MachineResume) (*commandpb.Result, error)
 func resume(o *op, machine *machinepb.Machine) {
 	row := proto.CloneOf(machine)
 	row.Drain.Stays = false
+	if row.GetImpairment() != nil {
+		row.Impairment.Overruled = true
+	}
 	enterPhase(o, row.GetDrain(), resuming)
 	state.Put(o.WriteTx, row)
 }

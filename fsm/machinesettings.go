@@ -31,6 +31,9 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 		row.PatchWindow = change.GetPatchWindow()
 		row.PatchingDeclined = change.GetPatchWindow() == "" && o.active(nodeVersion8)
 	}
+	if change != nil && change.AutomaticDrains != nil && o.active(nodeVersion9) {
+		row.AutomaticDrainsOff = !change.GetAutomaticDrains()
+	}
 	row.Servers = cmp.Or(change.GetServers(), old.GetServers())
 	row.VolumeCopies = cmp.Or(change.GetVolumeCopies(), old.GetVolumeCopies())
 	row.Network = cmp.Or(change.GetNetwork(), old.GetNetwork())

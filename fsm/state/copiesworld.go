@@ -40,14 +40,15 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 		name := m.GetName()
 		store := m.GetFacts().GetStore()
 		world.Machines = append(world.Machines, handover.Machine{
-			Name:     name,
-			Storable: len(store.GetKey()) > 0 && store.GetUnsupported() == "",
-			Down:     m.GetDownSince() != nil,
-			Lost:     m.GetLost(),
-			Emptied:  tx.Emptied(name),
-			Working:  !tx.Drained(name) && tx.MachineRunner(name) != nil,
-			Store:    storeSpace(m.GetFacts()),
-			Traits:   tx.PlacementOf(name),
+			Name:      name,
+			Storable:  len(store.GetKey()) > 0 && store.GetUnsupported() == "",
+			Down:      m.GetDownSince() != nil,
+			Lost:      m.GetLost(),
+			Emptied:   tx.Emptied(name),
+			Working:   !tx.Drained(name) && tx.MachineRunner(name) != nil,
+			Unreached: m.GetImpairment().Unreached(),
+			Store:     storeSpace(m.GetFacts()),
+			Traits:    tx.PlacementOf(name),
 		})
 	}
 	for _, app := range tx.Project(project).GetApps() {

@@ -131,7 +131,12 @@ func (w World) successor(group []*copiespb.Volume) string {
 // Heir returns the best machine for a planned move of a group, or "" if there is none. It can take work, and has a
 // current copy of each volume, so that the apps stop only for a moment.
 func (w World) Heir(group []*copiespb.Volume) string {
+	unreached := w.machine(Home(group[0])).Unreached
 	for _, m := range w.writers(group) {
+		if slices.Contains(unreached, m.Name) {
+			continue
+		}
+
 		lags := func(v *copiespb.Volume) bool { return !slices.Contains(v.GetConfirmers(), m.Name) }
 		if m.Working && !slices.ContainsFunc(group, lags) && !w.isWorseThanAnother(group, m.Name) {
 			return m.Name

@@ -70,6 +70,8 @@ type Machine struct {
 	Writes   int  // how many volumes it writes to
 	Store    Space
 	Traits   placement.Machine
+	// Unreached are the machines to which it cannot send a round.
+	Unreached []string
 }
 
 // machine returns a machine by its name. One that is not registered is lost.

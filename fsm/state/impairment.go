@@ -1,0 +1,90 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"waypoint/api/copiespb"
+	"waypoint/api/machinepb"
+)
+
+const (
+	// A machine resumes from an automatic drain when it has been healthy for firstProbation. That time doubles with each
+	// relapse.
+	firstProbation   = time.Minute
+	longestProbation = time.Hour
+	// RelapseWindow is how long after an automatic drain has begun the next one counts as a relapse.
+	RelapseWindow = 3 * time.Hour
+)
+
+// Probation returns how long a machine must be healthy before its automatic drain ends.
+func Probation(m *machinepb.Machine) time.Duration {
+	const doublings = 6 // They exceed longestProbation.
+	return min(firstProbation<<min(m.GetRelapses(), doublings), longestProbation)
+}
+
+// JudgesImpairments reports whether all servers know impairments.
+func (tx *Tx) JudgesImpairments() bool { return tx.Meta().NodeVersion >= 9 }
+
+// TakenOut reports whether a machine is drained while it is impaired. Such a drain needs no help from the machine.
+func (tx *Tx) TakenOut(host string) bool {
+	return tx.Machine(host).GetImpairment() != nil && tx.Emptied(host)
+}
+
+// Isolated reports whether the other machines refuse the swarm's traffic with a machine.
+func (tx *Tx) Isolated(host string) bool {
+	return tx.Machine(host).GetImpairment().GetIsolates() && tx.Emptied(host)
+}
+
+// IsOut reports whether a machine is down or taken out, so that no job should wait for its runner.
+func (tx *Tx) IsOut(host string) bool {
+	return tx.Machine(host).GetDownSince() != nil || tx.TakenOut(host)
+}
+
+// CannotReplicate reports whether the members of databases on a machine that is taken out can pass nothing on to the
+// others. So they cannot hand over either.
+func (tx *Tx) CannotReplicate(host string) bool {
+	if !tx.TakenOut(host) {
+		return false
+	}
+	isDeposed := func(v *copiespb.Volume) bool { return slices.Contains(v.GetDeposed(), host) }
+	return tx.Isolated(host) || tx.Machine(host).GetImpairment().IsOfDisk() || slices.ContainsFunc(tx.CopiesHeldBy(host), isDeposed)
+}
+
+// MayDrainAutomatically reports whether a machine is impaired, and nothing speaks against its drain.
+func (tx *Tx) MayDrainAutomatically(m *machinepb.Machine) bool {
+	return m.GetImpairment() != nil && tx.AutomaticDrainObstacle(m) == ""
+}
+
+// AutomaticDrainObstacle says why an impaired machine is not drained automatically, or returns "".
+func (tx *Tx) AutomaticDrainObstacle(m *machinepb.Machine) string {
+	holder := tx.MachineWithDrain()
+	switch {
+	case tx.MachineSettings().GetAutomaticDrainsOff():
+		return "automatic drains are off"
+	case m.GetImpairment().GetOverruled():
+		return "an admin has resumed it"
+	case !tx.hasMajorityWithout(m):
+		return "too few healthy machines would be left"
+	case holder != nil && holder.GetDrain().GetPhase() != machinepb.Drain_PHASE_RESUMING:
+		return "machine " + holder.GetName() + " is drained"
+	}
+	return ""
+}
+
+// hasMajorityWithout reports whether most machines are healthy, and most of those with servers, without counting m.
+func (tx *Tx) hasMajorityWithout(m *machinepb.Machine) bool {
+	var ofAll, ofServers int // by how many the healthy ones outnumber the others
+	for _, other := range tx.Machines() {
+		vote := 1
+		if other.GetName() == m.GetName() || other.GetImpairment() != nil || other.GetDownSince() != nil {
+			vote = -1
+		}
+
+		ofAll += vote
+		if other.GetServer() != "" {
+			ofServers += vote
+		}
+	}
+	return ofAll > 0 && (ofServers > 0 || m.GetServer() == "")
+}
