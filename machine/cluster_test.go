@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"crypto/tls"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,7 @@ func (*fakeVolumes) Run(ctx context.Context) error {
 }
 
 func (v *fakeVolumes) Follow(wish *machinepb.WatchResponse) { v.wish.Store(wish) }
+func (*fakeVolumes) Certificate() *tls.Certificate          { return nil }
 func (*fakeVolumes) Facts() *copiespb.StoreFacts            { return nil }
 
 // partition is a cluster that names the machine as a writer, is silent until a time, and then has deposed it. The

@@ -2,26 +2,20 @@ package machine
 
 import (
 	"context"
-	"errors"
-	"net"
-	"net/netip"
+	"crypto/tls"
 	"slices"
-	"syscall"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/link"
-	"waypoint/internal/task"
 	"waypoint/machine/deadconn"
 	"waypoint/machine/docker"
+	"waypoint/machine/limits"
+	"waypoint/machine/observe"
 )
-
-// contactInterval is the time between two calls at the other machines, and how long each may take. No machine reboots
-// faster.
-const contactInterval = 2 * time.Second
 
 // managerPort is the port of the swarm's managers.
 const managerPort = 2377
@@ -39,77 +33,71 @@ func newReaper(logger hclog.Logger) *deadconn.Reaper {
 	return deadconn.New(deadconn.Config{Namespaces: namespaces, Timing: deadconn.DefaultTiming(), Logger: logger})
 }
 
-// contact is what the service knows about one address of another machine.
-type contact struct {
-	addr string
-	// accepts and refuses say how the port of the machine's service has answered. A machine that is off does neither.
-	accepts, refuses bool
-	// isDown and isIsolated are what the cluster says. Two machines are isolated while one of them is deposed.
-	isDown, isIsolated bool
+// newObserver returns the service's observer. That alerts the reaper by itself, because the servers may be away.
+func newObserver(s *Service) *observe.Observer {
+	cfg := observe.Config{
+		Certificate:     func() *tls.Certificate { return s.cfg.Volumes.Certificate() },
+		File:            s.store.path(keyFile),
+		OnContactChange: func() { s.reaper.Alert() },
+	}
+	if limits.IsOwnMachine() {
+		cfg.DockerRuns = docker.Runs
+	}
+	return observe.New(cfg)
 }
 
-// watchContacts has the reaper check its connections whenever the contact with another machine changes, and at the
-// start, when a change may have been missed. The service calls at the machines itself, because the servers may be
-// away, and watch machines only while there are volumes with copies.
-func (s *Service) watchContacts(ctx context.Context) error {
-	ticker := time.NewTicker(contactInterval)
-	defer ticker.Stop()
-	var wish *machinepb.WatchResponse
-	var last []contact
+// Observation returns what the service sees of its machine and of the others. It waits for nothing.
+func (s *Service) Observation() *linkpb.Observation { return s.observer.Observation() }
+
+// standing is what the cluster says about another machine.
+type standing struct {
+	addr   string
+	isDown bool
+	// isBlocked is true while the firewall keeps the containers of the two machines apart.
+	isBlocked bool
+}
+
+// followPeers tells the observer of the other machines. It has the reaper check its connections whenever the cluster
+// changes its mind about one of them, and at the start, when a change may have been missed.
+func (s *Service) followPeers(ctx context.Context) error {
+	var last []standing
 	for {
 		select {
-		case wish = <-s.accepted:
-		case <-ticker.C:
+		case wish := <-s.accepted:
+			s.observer.SetPeers(peersOf(wish))
+			if now := standingsOf(wish); !slices.Equal(now, last) {
+				s.reaper.Alert()
+				last = now
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		contacts := contactsOf(ctx, wish)
-		if !slices.Equal(contacts, last) {
-			s.reaper.Alert()
-		}
-		last = contacts
 	}
 }
 
-// contactsOf returns the contacts with the peers of a valid wish.
-func contactsOf(ctx context.Context, wish *machinepb.WatchResponse) []contact {
+// peersOf returns the addresses of the other machines in a valid wish.
+func peersOf(wish *machinepb.WatchResponse) (peers []observe.Peer) {
+	hasMesh := wish.GetSettings().GetNetwork() == machinepb.Network_NETWORK_MESH
+	for _, peer := range wish.GetPeers() {
+		outside := link.Target{Addr: peer.GetAddr(), Key: peer.GetStoreKey()}
+		peers = append(peers, observe.Peer{Machine: peer.GetName(), Target: outside})
+
+		// The mesh can fail by itself.
+		if hasMesh && len(peer.GetPublicKey()) > 0 {
+			inside := link.Target{Addr: peer.GetMeshAddr(), Key: peer.GetStoreKey()}
+			peers = append(peers, observe.Peer{Machine: peer.GetName(), InMesh: true, Target: inside})
+		}
+	}
+	return peers
+}
+
+func standingsOf(wish *machinepb.WatchResponse) (all []standing) {
 	isDeposed := slices.ContainsFunc(wish.GetVolumes(), func(v *copiespb.Volume) bool {
 		return slices.Contains(v.GetDeposed(), wish.GetMachine().GetName())
 	})
-	var contacts []contact
 	for _, peer := range wish.GetPeers() {
-		c := contact{addr: peer.GetAddr(), isDown: peer.GetDown(), isIsolated: isDeposed || peer.GetDeposed()}
-		contacts = append(contacts, c)
-		// The mesh can fail by itself, and a provider's firewall may close the port outside of it.
-		isInMesh := wish.GetSettings().GetNetwork() == machinepb.Network_NETWORK_MESH && len(peer.GetPublicKey()) > 0
-		if isInMesh {
-			c.addr = peer.GetMeshAddr()
-			contacts = append(contacts, c)
-		}
+		isBlocked := isDeposed || peer.GetDeposed() || peer.GetIsolated()
+		all = append(all, standing{addr: peer.GetAddr(), isDown: peer.GetDown(), isBlocked: isBlocked})
 	}
-	var calls task.WaitGroup
-	for i := range contacts {
-		c := &contacts[i]
-		calls.Go(func() {
-			err := dialService(ctx, c.addr)
-			c.accepts = err == nil
-			c.refuses = errors.Is(err, syscall.ECONNREFUSED)
-		})
-	}
-	calls.Wait()
-	return contacts
-}
-
-// dialService opens a connection to the service of another machine, and closes it.
-func dialService(ctx context.Context, host string) error {
-	addr, err := parseAddr(host)
-	if err != nil {
-		return err
-	}
-	dialer := net.Dialer{Timeout: contactInterval}
-	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(addr, link.Port).String())
-	if err != nil {
-		return err
-	}
-	return conn.Close()
+	return all
 }

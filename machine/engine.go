@@ -15,11 +15,13 @@ import (
 	"waypoint/internal/pace"
 	"waypoint/machine/docker"
 	"waypoint/machine/limits"
+	"waypoint/machine/observe"
 )
 
 const (
 	surveyInterval = 15 * time.Second
 	surveyTimeout  = 10 * time.Second
+	hangTimeout    = 5 * time.Second
 	// memberMemory is how long a member may be missing from incomplete surveys. It covers a reboot.
 	memberMemory = 10 * time.Minute
 	// firstRepairPause is the least time between two restarts of the engine. It doubles with each restart.
@@ -37,6 +39,11 @@ type survey struct {
 	isComplete bool
 	// ready has the gossip addresses of the nodes that are ready, by their host names. Only a manager knows them.
 	ready map[string]netip.AddrPort
+	// hangs is true if the engine has not even listed its containers in time.
+	hangs bool
+	// leads is true if the engine is the swarm's leader. Missing has the host names of the nodes that have lost contact.
+	leads   bool
+	missing []string
 }
 
 // watchEngine asks the engine from time to time who is in its swarm, and looks for faults of its network.
@@ -49,6 +56,9 @@ func (s *Service) watchEngine(ctx context.Context) error {
 			s.cfg.Logger.Debug("failed to ask the Docker engine for its swarm", "error", err)
 		}
 		s.surveys.put(found)
+		s.observer.SetEngine(observe.Engine{
+			Hangs: found.hangs, DataDir: found.dirs.Data, LeadsSwarm: found.leads, SwarmMisses: found.missing,
+		})
 		namespaces, _ := overlays.Namespaces(ctx) // After an error, they are the last known ones.
 		s.swarmFaults.put(swarmFaults{
 			hiddenSubnets: hiddenSubnets(namespaces, hostnet.Routes()),
@@ -91,8 +101,6 @@ func (s *Service) syncImages(ctx context.Context) error {
 
 // surveyEngine returns what it has found out, also with an error.
 func surveyEngine(ctx context.Context) (survey, error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
 	engine, err := docker.Engine{}.Connect()
 	if errors.Is(err, docker.ErrStopped) {
 		return survey{}, nil
@@ -101,6 +109,23 @@ func surveyEngine(ctx context.Context) (survey, error) {
 		return survey{}, err
 	}
 	defer engine.Close()
+
+	found, err := askEngine(ctx, engine)
+	found.hangs = errors.Is(err, context.DeadlineExceeded) && hangs(ctx, engine)
+	return found, err
+}
+
+// hangs asks the engine something that needs no swarm. Even "docker info" waits while that has no leader.
+func hangs(ctx context.Context, engine *client.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+	_, err := engine.ContainerList(ctx, client.ContainerListOptions{Limit: 1})
+	return errors.Is(err, context.DeadlineExceeded)
+}
+
+func askEngine(ctx context.Context, engine *client.Client) (survey, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
 	answer, err := engine.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return survey{}, err
@@ -117,7 +142,7 @@ func surveyEngine(ctx context.Context) (survey, error) {
 	case own.LocalNodeState != swarm.LocalNodeStateActive:
 		return found, nil
 	case own.ControlAvailable:
-		err = found.addNodes(ctx, engine)
+		err = found.addNodes(ctx, engine, own.NodeID)
 		found.isComplete = err == nil
 	default:
 		err = found.addNeighbors(ctx, engine)
@@ -127,7 +152,7 @@ func surveyEngine(ctx context.Context) (survey, error) {
 }
 
 // addNodes adds the nodes of the swarm, which only a manager with a quorum can list.
-func (s *survey) addNodes(ctx context.Context, engine *client.Client) error {
+func (s *survey) addNodes(ctx context.Context, engine *client.Client, ownID string) error {
 	nodes, err := engine.NodeList(ctx, client.NodeListOptions{})
 	s.ready = map[string]netip.AddrPort{}
 	for _, node := range nodes.Items {
@@ -138,9 +163,28 @@ func (s *survey) addNodes(ctx context.Context, engine *client.Client) error {
 		s.add(node.Status.Addr)
 		if node.ManagerStatus != nil {
 			s.add(node.ManagerStatus.Addr)
+			s.leads = s.leads || (node.ID == ownID && node.ManagerStatus.Leader)
 		}
 	}
+	if s.leads {
+		s.missing = missingHosts(nodes.Items)
+	}
 	return err
+}
+
+// missingHosts returns the sorted host names that have no node in contact with the swarm's leader. A machine that has
+// joined the swarm again has left a node behind that is down.
+func missingHosts(nodes []swarm.Node) []string {
+	inContact := map[string]bool{}
+	for _, node := range nodes {
+		manager := node.ManagerStatus
+		isUnreachable := manager != nil && manager.Reachability == swarm.ReachabilityUnreachable
+		host := node.Description.Hostname
+		inContact[host] = inContact[host] || (node.Status.State != swarm.NodeStateDown && !isUnreachable)
+	}
+
+	maps.DeleteFunc(inContact, func(_ string, isIn bool) bool { return isIn })
+	return slices.Sorted(maps.Keys(inContact))
 }
 
 // addNeighbors adds the nodes with which the engine shares an overlay network. All nodes share the network "ingress".

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,8 +58,17 @@ func runService(dir string) error {
 		return err
 	}
 	system := fakeSystem{reboot: func() error { return errors.New("this test does not reboot") }}
-	s := New(Config{Dir: dir, Cluster: connection{conn}, System: system, Volumes: &fakeVolumes{}, Logger: hclog.Default()})
+	cfg := Config{Dir: dir, Cluster: connection{conn}, System: system, Volumes: &fakeVolumes{}, Logger: hclog.Default()}
+	linked := loadLinkedVolumes(dir)
+	if linked != nil {
+		cfg.Volumes = linked
+	}
+
+	s := New(cfg)
 	s.reaper = printingReaper()
+	if linked != nil {
+		linked.service = s
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -89,10 +99,13 @@ type host struct {
 	stop    func() // stops the service
 
 	// The cluster's mutex guards these fields.
-	facts   *machinepb.Facts
-	drain   *machinepb.Drain
-	deposed bool
-	down    bool
+	facts    *machinepb.Facts
+	drain    *machinepb.Drain
+	deposed  bool
+	down     bool
+	isolated bool
+	// movedTo is the host's number in its address on the link, if that has changed.
+	movedTo int
 }
 
 // fakeCluster stands in for the servers.
@@ -153,7 +166,7 @@ func (c *fakeCluster) register(number int) *host {
 }
 
 func (h *host) name() string     { return fmt.Sprint("m", h.number) }
-func (h *host) addr() string     { return fmt.Sprint("192.0.2.", h.number) }
+func (h *host) addr() string     { return fmt.Sprint("192.0.2.", cmp.Or(h.movedTo, h.number)) }
 func (h *host) addr6() string    { return fmt.Sprint("2001:db8::", h.number) }
 func (h *host) meshAddr() string { return fmt.Sprint("10.197.0.", h.number) }
 
@@ -240,6 +253,8 @@ func (h *host) wish() (*machinepb.WatchResponse, error) {
 			peer := &machinepb.Peer{Name: other.name(), Addr: other.addr(), MeshAddr: other.meshAddr(), PublicKey: other.facts.GetPublicKey()}
 			peer.Deposed = other.deposed
 			peer.Down = other.down
+			peer.Isolated = other.isolated
+			peer.StoreKey = other.facts.GetStore().GetKey()
 			wish.Peers = append(wish.Peers, peer)
 		}
 	}

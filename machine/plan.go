@@ -22,6 +22,7 @@ type plan struct {
 	addrs     []netip.Addr // the addresses of all machines, outside of the mesh
 	deposed   []netip.Addr // the addresses of the deposed peers, outside of the mesh and in it
 	lost      []netip.Addr // the same for those of them with which the cluster has no contact
+	isolated  []netip.Addr // the same for the isolated peers
 	closedUDP []uint16     // the ports that containers publish although they may not
 }
 
@@ -48,6 +49,9 @@ func planFor(wish *machinepb.WatchResponse) (plan, error) {
 		}
 		if peer.GetDeposed() && peer.GetDown() {
 			p.lost = append(p.lost, both...)
+		}
+		if peer.GetIsolated() {
+			p.isolated = append(p.isolated, both...)
 		}
 	}
 	switch p.network {
@@ -128,7 +132,7 @@ func parsePrefix(text string) (netip.Prefix, error) {
 // rules returns the firewall rules. Members are the addresses outside of the mesh that the swarm uses today. As long as
 // it uses any, it is a swarm from before the mesh or is moving into it, and needs the machines' own addresses.
 func (p plan) rules(members []netip.Addr) firewall.Rules {
-	rules := firewall.Rules{Deposed: p.deposed, Lost: p.lost, ClosedUDP: p.closedUDP}
+	rules := firewall.Rules{Deposed: p.deposed, Lost: p.lost, Isolated: p.isolated, ClosedUDP: p.closedUDP}
 	hasMesh := p.network == machinepb.Network_NETWORK_MESH
 	if hasMesh {
 		rules.Interface = mesh.Interface

@@ -19,6 +19,7 @@ package machine
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -40,6 +41,7 @@ import (
 	"waypoint/machine/incident"
 	"waypoint/machine/limits"
 	"waypoint/machine/mesh"
+	"waypoint/machine/observe"
 	"waypoint/machine/packages"
 )
 
@@ -74,6 +76,7 @@ type Volumes interface {
 	Run(ctx context.Context) error
 	Follow(wish *machinepb.WatchResponse)
 	Facts() *copiespb.StoreFacts
+	Certificate() *tls.Certificate
 }
 
 const (
@@ -96,6 +99,7 @@ type Service struct {
 	reaper *deadconn.Reaper
 	guard  *guard.Guard
 
+	observer  *observe.Observer
 	incidents *incident.Log
 	limits    *limits.Keeper
 	engine    *engineLimits
@@ -142,7 +146,7 @@ type keeper struct {
 // New returns a service. It changes nothing yet.
 func New(cfg Config) *Service {
 	incidents := incident.NewLog(cfg.Logger)
-	return &Service{
+	s := &Service{
 		cfg:          cfg,
 		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
 		store:        store{dir: cfg.Dir},
@@ -163,6 +167,8 @@ func New(cfg Config) *Service {
 		portErrors:   newLatest[error](),
 		keeper:       keeper{link: mesh.New(cfg.Logger)},
 	}
+	s.observer = newObserver(s)
+	return s
 }
 
 // Ready is closed when the service has tried to apply what it keeps on disk. That needs neither a server nor Docker.
@@ -179,8 +185,8 @@ func (s *Service) Run(ctx context.Context) error {
 	s.repair(ctx)
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
-		s.watchContacts, s.syncImages, s.repairTunnels, s.reaper.Run, s.guard.Run, s.engine.run, s.packages.Run,
-		s.cfg.Volumes.Run)
+		s.followPeers, s.observer.Run, s.syncImages, s.repairTunnels, s.reaper.Run, s.guard.Run, s.engine.run,
+		s.packages.Run, s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {
@@ -286,6 +292,7 @@ func (s *Service) repair(ctx context.Context) time.Duration {
 		public := k.key.PublicKey()
 		facts.PublicKey = public[:]
 	}
+	facts.Observes = true
 	facts.Confines = confines
 	facts.KeepsOffline = confines && k.wish.GetKeepOffline()
 	facts.Mesh = status.Kind

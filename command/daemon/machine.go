@@ -13,6 +13,7 @@ import (
 	"github.com/posener/complete"
 
 	"waypoint/api/copiespb"
+	"waypoint/api/linkpb"
 	"waypoint/client"
 	"waypoint/command/cli"
 	"waypoint/errs"
@@ -109,8 +110,12 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
 	docker.PrepareStart(logger)
-	cfg.Volumes = s.newCopies(env, cluster, logger.Named("volumes"))
-	service := machine.New(cfg)
+
+	var service *machine.Service // It exists before the port of the volumes is open.
+	observe := func() *linkpb.Observation { return service.Observation() }
+	cfg.Volumes = s.newCopies(env, cluster, observe, logger.Named("volumes"))
+	service = machine.New(cfg)
+
 	const ready = "The machine service is running."
 	p := process{
 		run:    service.Run,
@@ -133,7 +138,9 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 }
 
 // newCopies returns the part of the service that keeps volumes with copies. The data directory must exist.
-func (s *machineSettings) newCopies(env *cli.Env, cluster *client.Client, logger hclog.Logger) *copies.Service {
+func (s *machineSettings) newCopies(
+	env *cli.Env, cluster *client.Client, observe func() *linkpb.Observation, logger hclog.Logger,
+) *copies.Service {
 	store := btrfs.Config{Dir: defaultStoreDir + "/store", File: defaultStoreDir + "/store.img", Logger: logger}
 	if s.volumeDir != "" {
 		store = btrfs.Config{Dir: env.Path(s.volumeDir), Logger: logger}
@@ -148,6 +155,7 @@ func (s *machineSettings) newCopies(env *cli.Env, cluster *client.Client, logger
 		API:        copiespb.NewCopiesServiceClient(cluster.Conn()),
 		Engine:     docker.Engine{},
 		Pauser:     pause.New(docker.Engine{}, filepath.Join(env.Path(s.dataDir), "checkpoint"), logger),
+		Observe:    observe,
 		// Behind NAT, the address at which the others reach the machine is none of its own.
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", link.Port)) },
 		Logger: logger,

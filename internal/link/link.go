@@ -45,6 +45,14 @@ type Target struct {
 	Key []byte
 }
 
+// HostPort returns the address of the target with its port.
+func (t Target) HostPort() string {
+	if _, _, err := net.SplitHostPort(t.Addr); err == nil {
+		return t.Addr
+	}
+	return net.JoinHostPort(t.Addr, strconv.Itoa(Port))
+}
+
 // KeyOf returns the hash by which the cluster knows the owner of a certificate.
 func KeyOf(certificate *x509.Certificate) []byte {
 	sum := sha256.Sum256(certificate.RawSubjectPublicKeyInfo)
@@ -100,10 +108,6 @@ func (p *Pool) Client(t Target) (linkpb.LinkServiceClient, error) {
 }
 
 func (p *Pool) dial(t Target) (*grpc.ClientConn, error) {
-	addr := t.Addr
-	if _, _, err := net.SplitHostPort(addr); err != nil {
-		addr = net.JoinHostPort(addr, strconv.Itoa(Port))
-	}
 	config := &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.certificate(), nil },
@@ -115,7 +119,7 @@ func (p *Pool) dial(t Target) (*grpc.ClientConn, error) {
 			return nil
 		},
 	}
-	return grpc.NewClient("passthrough:///"+addr,
+	return grpc.NewClient("passthrough:///"+t.HostPort(),
 		grpc.WithTransportCredentials(credentials.NewTLS(config)),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),

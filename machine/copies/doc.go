@@ -33,7 +33,7 @@
 //
 // # The steps of a takeover
 //
-//  1. On the leader, agent/leader/copies.judge finds that the writer's machine is lost. fsm/state/handover.Next raises
+//  1. On the leader, agent/leader/health.Judge finds that the writer's machine is lost. fsm/state/handover.Next raises
 //     the volume's generation.
 //  2. Each copy stops taking rounds of the old generation, applies its log, and reports its newest round. When all
 //     confirmers have reported, fsm/state/handover.World.chooseRound takes the newest one.

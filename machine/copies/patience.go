@@ -12,6 +12,9 @@ const (
 	// largeRound is the number of bytes from which a round keeps a machine busy. It delays the rounds of the other
 	// volumes too, which share the connection and the store. The link's pings end a transfer to a dead machine.
 	largeRound = 1 << 20
+	// suspicionLimit is how long writes wait if several copies fall silent at once. The fault is then likely the writer's
+	// own, and the cluster needs this long to find that out, and to begin a takeover.
+	suspicionLimit = 15 * time.Second
 	// pendingInterval is how often a patient caller hears that its write is still being copied.
 	pendingInterval = 2 * time.Second
 )
@@ -71,9 +74,23 @@ func hasBusyConfirmer(l *ledger, now time.Time) bool {
 	})
 }
 
+// hasSilentConfirmers reports whether there are several confirmers that are up, and that have no fault of their own.
+func hasSilentConfirmers(l *ledger) bool {
+	silent := 0
+	for _, machine := range l.confirmers {
+		if c := l.copies[machine]; c != nil && !c.isDown && !c.hasOwnFault {
+			silent++
+		}
+	}
+	return l.isCertain && silent > 1
+}
+
 // isStalled reports whether writes have waited as long as they can.
 func isStalled(l *ledger, now time.Time) bool {
 	limit := lateLimit
+	if hasSilentConfirmers(l) {
+		limit = suspicionLimit
+	}
 	if l.confirmed() >= l.impatient && hasBusyConfirmer(l, now) {
 		limit = hopelessLimit
 	}

@@ -28,6 +28,22 @@ type server struct {
 	service *Service
 }
 
+// Echo implements linkpb.LinkServiceServer.
+func (s server) Echo(_ context.Context, padding *linkpb.Padding) (*linkpb.Padding, error) {
+	return padding, nil
+}
+
+// Observe implements linkpb.LinkServiceServer.
+func (s server) Observe(ctx context.Context, req *linkpb.ObserveRequest) (*linkpb.Observation, error) {
+	if !s.service.cluster.get().isServer(callerOf(ctx)) {
+		return nil, errs.New(errs.PermissionDenied, "only servers may ask for observations")
+	}
+	if s.service.cfg.Observe == nil {
+		return s.UnimplementedLinkServiceServer.Observe(ctx, req)
+	}
+	return s.service.cfg.Observe(), nil
+}
+
 // Confirm implements linkpb.LinkServiceServer.
 func (s server) Confirm(ctx context.Context, ref *linkpb.Ref) (*linkpb.ConfirmResponse, error) {
 	if !s.service.cluster.get().isServer(callerOf(ctx)) {

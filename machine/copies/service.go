@@ -48,7 +48,9 @@ type Config struct {
 	Pauser *pause.Pauser
 	// Listen opens link.Port. It is called again after a failure.
 	Listen func() (net.Listener, error)
-	Logger hclog.Logger
+	// Observe returns what servers get from the method of that name. If it is nil, the service lacks the method.
+	Observe func() *linkpb.Observation
+	Logger  hclog.Logger
 }
 
 // Engine is the machine's container engine.
@@ -102,13 +104,16 @@ func New(cfg Config) *Service {
 	cfg.CheckInterval = cmp.Or(cfg.CheckInterval, defaultCheckInterval)
 	s := &Service{cfg: cfg, paths: paths(cfg.Links), comparing: make(chan struct{}, 1)}
 	s.health = loadHealth(cfg.HealthFile, cfg.Logger)
-	s.pool = link.NewPool(func() *tls.Certificate { return s.own.get().certificate })
+	s.pool = link.NewPool(s.Certificate)
 	s.trial = trial.New(cfg.TrialDir, &trialVolume{service: s})
 	s.cfg.Store.OnHang = s.isHung.set
 	s.loadCertificate()
 	s.facts.set(s.measureStore())
 	return s
 }
+
+// Certificate returns the certificate by which servers and other machines know this one, or nil if it has none yet.
+func (s *Service) Certificate() *tls.Certificate { return s.own.get().certificate }
 
 // Follow takes an answer of a server. It does not block.
 func (s *Service) Follow(wish *machinepb.WatchResponse) {

@@ -55,6 +55,17 @@ func (e Engine) Connect() (*client.Client, error) {
 	return client.New()
 }
 
+// Runs reports whether the machine's own engine has a process. One that has crashed has left its file behind.
+func Runs() bool {
+	text, err := os.ReadFile(pidFile)
+	pid := strings.TrimSpace(string(text))
+	if err != nil || pid == "" {
+		return false
+	}
+	_, err = os.Stat("/proc/" + pid)
+	return err == nil
+}
+
 // Cgroup returns the engine's control group of version 2, without the first slash. It is empty if that is not known.
 func (e Engine) Cgroup() string {
 	pid, err := os.ReadFile(pidFile)

@@ -13,6 +13,9 @@
 // machine's containers reaches those of the other machines. While the cluster has no contact with that machine, their
 // connections to its port 7946 also fail at once, because Docker would wait 10 seconds for them before it starts the
 // volume's apps.
+//
+// A drained machine with a broken link is isolated: the others refuse all of the swarm's traffic with it. So the swarm
+// sees a machine that is off, which it copes with, and elects another leader if necessary. It has no command for that.
 package firewall
 
 import (
@@ -47,6 +50,8 @@ type Rules struct {
 	Deposed []netip.Addr
 	// Lost are the addresses of the deposed machines with which the cluster has no contact.
 	Lost []netip.Addr
+	// Isolated are the addresses of machines that must take no part in the swarm.
+	Isolated []netip.Addr
 	// ClosedUDP are ports that containers publish although they may not.
 	ClosedUDP []uint16
 	// Confinement may be nil. It takes effect only together with its own table.
@@ -107,10 +112,13 @@ func (r Rules) script() string {
 }
 `, trusted)
 	if len(r.Deposed) > 0 {
-		b.WriteString(r.isolation())
+		b.WriteString(r.fence())
 	}
 	if len(r.Lost) > 0 {
 		b.WriteString(r.refusal())
+	}
+	if len(r.Isolated) > 0 {
+		b.WriteString(r.isolation())
 	}
 	if len(r.ClosedUDP) > 0 {
 		b.WriteString(r.closedPorts())
@@ -121,8 +129,8 @@ func (r Rules) script() string {
 	return b.String()
 }
 
-// isolation adds the chains to the table that drop the overlay networks' packets from and to the deposed machines.
-func (r Rules) isolation() string {
+// fence adds the chains to the table that drop the overlay networks' packets from and to the deposed machines.
+func (r Rules) fence() string {
 	const chains = `
 	chain deposed_input {
 		type filter hook input priority filter - 20; policy accept;
@@ -153,6 +161,29 @@ func (r Rules) refusal() string {
 `
 	sets := addressSet("lost4", "ipv4_addr", r.Lost, netip.Addr.Is4) + addressSet("lost6", "ipv6_addr", r.Lost, netip.Addr.Is6)
 	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chain)
+}
+
+// isolation adds the chains to the table that refuse the swarm's traffic with the isolated machines.
+func (r Rules) isolation() string {
+	const chains = `
+	chain isolated {
+		tcp dport { 2377, 7946 } counter reject with tcp reset
+		udp dport { 4789, 7946 } counter drop
+	}
+	chain isolated_input {
+		type filter hook input priority filter - 20; policy accept;
+		ip saddr @isolated4 goto isolated
+		ip6 saddr @isolated6 goto isolated
+	}
+	chain isolated_output {
+		type filter hook output priority filter - 20; policy accept;
+		ip daddr @isolated4 goto isolated
+		ip6 daddr @isolated6 goto isolated
+	}
+`
+	sets := addressSet("isolated4", "ipv4_addr", r.Isolated, netip.Addr.Is4) +
+		addressSet("isolated6", "ipv6_addr", r.Isolated, netip.Addr.Is6)
+	return fmt.Sprintf("table %s {\n%s%s}\n", table, sets, chains)
 }
 
 // closedPorts adds the chain to the table that drops the packets of clients for the closed UDP ports. The chain runs

@@ -75,7 +75,7 @@ func allSuites() []*suite {
 			prepare:  []string{"make", "prepare-kernel"},
 			flags:    []string{"-p=1", fmt.Sprintf("-exec='%s' %s", enter, version)},
 			list:     []string{"test/kernel/list"},
-			subjects: []string{"machine/btrfs", "machine/copies", "internal/sendstream"},
+			subjects: []string{"machine/btrfs", "machine/copies", "machine/mesh", "machine/observe", "internal/sendstream"},
 		}
 	}
 	hosts := tagged("hosts")
