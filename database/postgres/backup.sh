@@ -37,18 +37,24 @@ backup() {
 # archive_inherited archives the WAL that this member has received as a replica and a lost primary had not archived yet.
 # Otherwise no time between that and the next backup could be restored.
 archive_inherited() {
-	local timeline file segment
+	local timeline file segment code message
 	timeline=$(sql --command='SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)') || return
 	[[ $(cat $volume/archived 2>/dev/null) != "$timeline" ]] || return 0
 	for file in "$data"/pg_wal/archive_status/*.done; do
 		segment=$(basename "$file" .done)
 		if [[ $segment =~ ^[0-9A-F]{24}$ && $segment != "$timeline"* ]]; then
-			# Code 45: the archive has it, with other padding. A checkpoint may have removed it meanwhile.
-			pgbackrest archive-push --no-archive-async "$data/pg_wal/$segment" 2>/dev/null || { set -- $? && [[ $1 == 45 || ! -e $file ]]; } || return "$1"
+			code=0
+			message=$(pgbackrest archive-push --no-archive-async "$data/pg_wal/$segment" 2>&1) || code=$?
+			# A checkpoint may have removed it meanwhile.
+			((code == 0)) || is_duplicate $code "$message" || [[ ! -e $file ]] || return $code
 		fi
 	done
 	echo "$timeline" >$volume/archived
 }
+
+# is_duplicate CODE MESSAGE reports whether a push has failed because the archive has the segment with other padding. If two
+# members have pushed it at once, the archive has it twice, and pgBackRest gives a general code.
+is_duplicate() { [[ $1 == 45 || $2 == *ArchiveDuplicateError* ]]; }
 
 # archive FILE is PostgreSQL's archive_command. When too much waits for the store, pgBackRest drops it and reports success. Nothing
 # after such a gap can be restored until the next backup, so it is noted for "archiving".
@@ -56,9 +62,10 @@ archive() {
 	local code=0 histories=("$data"/pg_wal/*.history)
 	pin_config
 	pgbackrest archive-push "$1" 2>$config/archive.log || code=$? # not a pipe, which its background process would hold
-	# Code 45: the archive has another file of that name. A member keeps the unfinished last segment of each earlier timeline, and
-	# offers it before it removes it. No restore needs that, and it would block all later ones.
-	if ((code == 45)) && [[ ${1##*/} =~ ^([0-9A-F]{8})[0-9A-F]{16} && -e ${histories[-1]} && ${histories[-1]##*/} != "${BASH_REMATCH[1]}.history" ]]; then
+	# A member keeps the unfinished last segment of each earlier timeline, and offers it before it removes it. No restore needs
+	# that, and it would block all later ones.
+	if is_duplicate $code "$(<$config/archive.log)" &&
+		[[ ${1##*/} =~ ^([0-9A-F]{8})[0-9A-F]{16} && -e ${histories[-1]} && ${histories[-1]##*/} != "${BASH_REMATCH[1]}.history" ]]; then
 		return 0
 	fi
 	[[ -s $config/archive.log ]] || return $code

@@ -30,3 +30,24 @@ func TestWorkersOfPgBackRestKeepTheStoreOfTheirCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestASegmentOfAnOldTimelineThatIsArchivedTwiceBlocksNothing(t *testing.T) {
+	const before = `set -euo pipefail
+		config=. volume=. data=.
+		mkdir -p pg_wal/archive_status
+		touch pgbackrest.conf pg_wal/00000002.history pg_wal/archive_status/000000010000000000000012.done
+	`
+	const standIns = `
+		sql() { echo 00000002; }
+		pgbackrest() { echo "ERROR: [104]: archive-push command encountered error(s): repo1: [$ERROR]" >&2; return 104; }
+	`
+	for _, action := range []string{"archive_inherited", "archive pg_wal/000000010000000000000012"} {
+		for failure, isHarmless := range map[string]bool{"ArchiveDuplicateError": true, "FileWriteError": false} {
+			cmd := exec.CommandContext(t.Context(), "bash", "-c", before+backupScript+standIns+"ERROR="+failure+"; "+action)
+			cmd.Dir = t.TempDir()
+			if out, err := cmd.CombinedOutput(); (err == nil) != isHarmless {
+				t.Errorf("%s with %s: the result is %v, want success: %t\n%s", action, failure, err, isHarmless, out)
+			}
+		}
+	}
+}
