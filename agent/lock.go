@@ -9,6 +9,7 @@ import (
 	"waypoint/api/nodepb"
 	"waypoint/cluster/consensus"
 	"waypoint/database/lock"
+	"waypoint/database/members"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -28,6 +29,7 @@ func (a *Agent) newLock(cfg HTTPConfig, store *state.Store) lockService {
 			Store:     store,
 			Consensus: c,
 			Renew:     a.renewLock,
+			Bars:      members.IsBarred,
 			Now:       c.Clock.Now,
 			Rate:      cfg.LockRate,
 		}),

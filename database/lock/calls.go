@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -65,7 +66,18 @@ func (s *Server) txn(ctx context.Context, from caller, req *lockpb.TxnRequest) (
 	if err := checkTxn(req, 1); err != nil {
 		return nil, err
 	}
+	if s.cfg.Bars != nil && s.isBarred(from, req) {
+		return nil, errBarred
+	}
 	return s.apply(ctx, from, &commandpb.Command_LockTxn{LockTxn: &commandpb.LockTxn{Txn: req}})
+}
+
+// isBarred reports whether a transaction could put a value that Config.Bars forbids.
+func (s *Server) isBarred(from caller, txn *lockpb.TxnRequest) bool {
+	return slices.ContainsFunc(slices.Concat(txn.GetSuccess(), txn.GetFailure()), func(op *lockpb.RequestOp) bool {
+		put := op.GetRequestPut()
+		return s.cfg.Bars(s.cfg.Store.Read(), from.namespace, put.GetKey(), put.GetValue()) || s.isBarred(from, op.GetRequestTxn())
+	})
 }
 
 func (s *Server) grant(ctx context.Context, from caller, req *lockpb.GrantRequest) (*lockpb.LeaseResponse, error) {

@@ -27,6 +27,9 @@ var (
 	errLargeTTL     error = &refusal{codes.OutOfRange, "etcdserver: too large lease TTL"}
 )
 
+// errBarred is an error that Patroni does not know, so it stops being the primary.
+var errBarred error = &refusal{codes.FailedPrecondition, "the member's machine is impaired, so it may not be the primary"}
+
 func invalid(format string, args ...any) error {
 	return &refusal{codes.InvalidArgument, fmt.Sprintf(format, args...)}
 }

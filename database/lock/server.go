@@ -40,8 +40,10 @@ type Config struct {
 	Consensus Consensus
 	// Renew makes one attempt to call Leases.Renew on the leader. The attempt ends when that node stops leading.
 	Renew func(ctx context.Context, namespace string, lease int64) (ttl int64, err error)
-	Now   func() time.Time // the cluster's time
-	Rate  int              // calls a second that a database may make; default: 20
+	// Bars reports whether a key may not get a value now. It may be nil.
+	Bars func(tx *state.Tx, namespace string, key, value []byte) bool
+	Now  func() time.Time // the cluster's time
+	Rate int              // calls a second that a database may make; default: 20
 }
 
 // Server answers the calls of Patroni on one node.

@@ -18,6 +18,7 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
+	"waypoint/fsm/state"
 	"waypoint/internal/token"
 	"waypoint/internal/wait"
 	"waypoint/rpc/rpctest"
@@ -115,6 +116,25 @@ func TestOnlyTheTokenOfADatabaseIsAccepted(t *testing.T) {
 	if got := n.post("", "auth/authenticate", fmt.Sprintf(`{"name":"any","password":%q}`, n.token)); got.Body != fmt.Sprintf(`{"token":%q}`, n.token) {
 		t.Errorf("the right password: %s", got.Body)
 	}
+}
+
+func TestABarredMemberCannotTakeTheLock(t *testing.T) {
+	n := newNode(t, 0)
+	n.server.cfg.Bars = func(_ *state.Tx, namespace string, key, value []byte) bool {
+		return namespace == "db" && string(key) == "a" && string(value) == "b"
+	}
+
+	const barred = `{"request_put":{"key":"YQ==","value":"Yg=="}}`
+	for _, txn := range []string{
+		`{"success":[` + barred + `]}`,
+		`{"failure":[` + barred + `]}`,
+		`{"success":[{"request_txn":{"success":[` + barred + `]}}]}`,
+	} {
+		if got := n.post(n.token, "kv/txn", txn); got.Error != errBarred.Error() {
+			t.Errorf("%s: got %s, want the error %q", txn, got.Body, errBarred)
+		}
+	}
+	n.ok("kv/txn", `{"success":[{"request_put":{"key":"YQ==","value":"YQ=="}}]}`)
 }
 
 func TestADatabaseSeesNothingOfAnother(t *testing.T) {

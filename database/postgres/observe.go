@@ -32,6 +32,13 @@ func (p published) isDetached() bool {
 	return number >= 4 && p.Replication != "streaming"
 }
 
+// IsLeaderKey reports whether a key is the lock, whose value is the name of the primary.
+func IsLeaderKey(key string) bool {
+	rest, isPatronis := strings.CutPrefix(key, keyPrefix)
+	_, name, _ := strings.Cut(rest, "/")
+	return isPatronis && name == "leader"
+}
+
 // Observe implements database.Engine. It ignores keys that it cannot read.
 func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) {
 	var leader string

@@ -1,0 +1,37 @@
+package members
+
+import (
+	"waypoint/api/lockpb"
+	"waypoint/database/postgres"
+	"waypoint/fsm/state"
+)
+
+// A primary keeps its lock for as long as it reaches a server. On a machine that cannot replicate, it would then confirm
+// no write, and keep the others from taking over. So it is barred from the lock. That loses no write which it has
+// confirmed with a synchronous replica, because only that replica is promoted.
+
+// IsBarred reports whether a key would give the lock of a database to a member that may not have it.
+func IsBarred(tx *state.Tx, databaseID string, key, value []byte) bool {
+	if !postgres.IsLeaderKey(string(key)) {
+		return false
+	}
+	member := Draining(tx, tx.Database(databaseID))
+	return member != nil && member.GetName() == string(value) && tx.CannotReplicate(member.GetHost())
+}
+
+// BarredLeases returns the leases with which members on a machine hold locks that they may not have.
+func BarredLeases(tx *state.Tx, host string) (leases []*lockpb.Lease) {
+	if !tx.CannotReplicate(host) {
+		return nil
+	}
+
+	for _, db := range tx.Databases(nil) {
+		for _, key := range tx.LockKeys(db.GetId(), "") {
+			lease := tx.LockLease(db.GetId(), key.GetLease())
+			if lease != nil && IsBarred(tx, db.GetId(), key.GetKey(), key.GetValue()) {
+				leases = append(leases, lease)
+			}
+		}
+	}
+	return leases
+}
