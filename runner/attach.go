@@ -46,6 +46,9 @@ func (r *Runner) newAttachClient(ctx context.Context) *attachClient {
 		OnError:   func(err error) { c.Logger.Warn("lost the connection to the cluster, retrying", "error", err) },
 		OnAttach: func(s *attachStream, _ bool) {
 			r.attachOnce.Do(func() { close(r.attached) })
+			if r.registry != nil {
+				r.registry.UseNode(s.Node)
+			}
 			c.Logger.Info("connected to the cluster", "runner", r.id, "node", s.Node, "generation", s.Generation)
 		},
 	}

@@ -28,6 +28,7 @@ const (
 type cluster struct {
 	registryID string // the ID of this registry
 	api        imagepb.ImageServiceClient
+	home       *home
 	store      *store
 	logger     hclog.Logger
 	ctx        context.Context // the context of downloads, which outlive the requests that have started them

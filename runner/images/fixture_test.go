@@ -68,10 +68,15 @@ type machine struct {
 // start starts a registry that uses a node. An empty dir is a new one.
 func (c *nodes) start(node int, dir string) *machine {
 	c.t.Helper()
+	return c.startWith(c.conn(node), dir)
+}
+
+func (c *nodes) startWith(conn grpc.ClientConnInterface, dir string) *machine {
+	c.t.Helper()
 	if dir == "" {
 		dir = c.t.TempDir()
 	}
-	r, err := New(Config{Addr: "127.0.0.1:0", Dir: dir, Conn: c.conn(node)})
+	r, err := New(Config{Addr: "127.0.0.1:0", Dir: dir, Conn: conn})
 	must.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

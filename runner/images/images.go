@@ -64,6 +64,7 @@ type Registry struct {
 	store    *store
 	listener net.Listener
 	keeper   keeper
+	home     home
 }
 
 // New opens the registry's port and images.
@@ -94,6 +95,7 @@ func (r *Registry) Run(ctx context.Context) error {
 	c := &cluster{
 		registryID: ids.New(),
 		api:        imagepb.NewImageServiceClient(r.cfg.Conn),
+		home:       &r.home,
 		store:      r.store,
 		logger:     r.cfg.Logger,
 		ctx:        running,

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"google.golang.org/grpc"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/imagepb"
@@ -55,6 +57,40 @@ func TestImageSurvivesTheLossOfItsMachine(t *testing.T) {
 	if err := machines[1].pull("app@sha256:" + strings.Repeat("0", 64)); err == nil {
 		t.Error("pulled an image that does not exist")
 	}
+}
+
+// movingConn opens each stream at the node of the moment, and counts the open offers by node.
+type movingConn struct {
+	grpc.ClientConnInterface
+	nodes  [2]grpc.ClientConnInterface
+	now    atomic.Int32
+	offers [2]atomic.Int32
+}
+
+func (c *movingConn) NewStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	node := c.now.Load()
+	if method == imagepb.ImageService_Provide_FullMethodName {
+		c.offers[node].Add(1)
+		context.AfterFunc(ctx, func() { c.offers[node].Add(-1) })
+	}
+	return c.nodes[node].NewStream(ctx, desc, method, options...)
+}
+
+func TestOffersFollowTheRunnerToAnotherNode(t *testing.T) {
+	const all = blobStreams + copyStreams
+	c := newNodes(t, 2)
+	conn := &movingConn{ClientConnInterface: c.conn(0), nodes: [2]grpc.ClientConnInterface{c.conn(0), c.conn(1)}}
+	m := c.startWith(conn, "")
+	m.UseNode("first")
+	wait.For(t, time.Minute, "all offers at the first node", func() bool { return conn.offers[0].Load() == all })
+
+	conn.now.Store(1)
+	m.UseNode("second")
+	wait.For(t, time.Minute, "all offers at the second node", func() bool {
+		return conn.offers[0].Load() == 0 && conn.offers[1].Load() == all
+	})
 }
 
 func TestIndexIsPushedAndPulled(t *testing.T) {

@@ -20,6 +20,36 @@ const (
 	copyHeartbeat = 5 * time.Second
 )
 
+// home is the node to which the runner is attached. The zero value knows none.
+type home struct {
+	mu   sync.Mutex
+	addr string
+	left chan struct{} // is closed when the runner has another node
+}
+
+// UseNode tells the registry to which node the runner has attached. The registry then offers its images there too,
+// because the former node may still answer pings although it cannot pass anything on.
+func (r *Registry) UseNode(addr string) {
+	h := &r.home
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if h.addr != addr && h.left != nil {
+		close(h.left)
+		h.left = nil
+	}
+	h.addr = addr
+}
+
+func (h *home) whenLeft() <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.left == nil {
+		h.left = make(chan struct{})
+	}
+	return h.left
+}
+
 // provide answers the requests of other registries, one at a time, until ctx ends. With copies, these are requests to
 // fetch a whole image. Otherwise they are requests to send a blob.
 func (c *cluster) provide(ctx context.Context, copies bool) error {
@@ -33,6 +63,23 @@ func (c *cluster) provide(ctx context.Context, copies bool) error {
 
 // answerAll answers the requests of one stream, and returns why the stream has ended.
 func (c *cluster) answerAll(ctx context.Context, copies bool, progress func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+
+	var answering sync.Mutex
+	left := c.home.whenLeft()
+	watching.Go(func() {
+		select {
+		case <-left:
+			answering.Lock() // A copy that has begun may be minutes of work.
+			defer answering.Unlock()
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+
 	stream, err := c.api.Provide(ctx)
 	if err != nil {
 		return err
@@ -50,8 +97,11 @@ func (c *cluster) answerAll(ctx context.Context, copies bool, progress func()) e
 			return err
 		}
 		progress()
+
+		answering.Lock()
 		failure := answer(ctx, req, send)
 		_ = stream.Send(&imagepb.Offer{End: true, Error: errs.ToProto(failure)})
+		answering.Unlock()
 	}
 }
 
