@@ -159,6 +159,20 @@ func (m Managers) ChangeNode(ctx context.Context, id string, change func(*swarm.
 	})
 }
 
+// ChangeSwarm applies a change to the current specification of the swarm. The change must be idempotent.
+func (m Managers) ChangeSwarm(ctx context.Context, change func(*swarm.Spec)) error {
+	return readAndUpdate(ctx, func() (client.SwarmUpdateResult, error) {
+		found, err := m.api.SwarmInspect(ctx, client.SwarmInspectOptions{})
+		if err != nil {
+			return client.SwarmUpdateResult{}, err
+		}
+
+		current := found.Swarm
+		change(&current.Spec)
+		return m.api.SwarmUpdate(ctx, client.SwarmUpdateOptions{Version: current.Version, Spec: current.Spec})
+	})
+}
+
 // readAndUpdate repeats a call that reads an object and updates it, if the swarm itself has changed the object's
 // status in between.
 func readAndUpdate[T any](ctx context.Context, call func() (T, error)) error {

@@ -135,9 +135,11 @@ func describeNode(n swarm.Node) Node {
 		Unknown: n.Status.State == swarm.NodeStateUnknown,
 	}
 	// "docker swarm init --force-new-cluster" drops the lost managers from the Raft group, but leaves them their role.
-	// Docker refuses to demote such a node, and removes it like a worker.
-	if node.Down && n.ManagerStatus == nil {
+	// Docker refuses to demote such a node, and removes it like a worker. It would only count it as down after 30 s.
+	if node.Manager && n.ManagerStatus == nil && (node.Down || node.Unknown) {
 		node.Manager = false
+		node.Down = true
+		node.Unknown = false
 	}
 	if node.Manager {
 		node.Ready = isReachableManager(n)
@@ -213,6 +215,12 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 		return err
 	}
 	defer e.Close()
+	if manager {
+		if err := compactLog(ctx, e); err != nil {
+			return errs.New(errs.Unavailable, "take a snapshot of the swarm for its new manager: %w", err)
+		}
+	}
+
 	found, err := e.NodeInspect(ctx, node, client.NodeInspectOptions{})
 	if err != nil {
 		return errs.New(errs.Unavailable, "inspect node %s of the swarm: %w", node, err)
@@ -239,14 +247,14 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 		"check that the machines reach each other at the ports %s", node, spec.Role, roleTimeout, ports)
 }
 
-// Remove removes a node that is down from the swarm. The node must not be a manager.
+// Remove removes a node from the swarm, also if Docker does not count it as down yet. The node must not be a manager.
 func (Docker) Remove(ctx context.Context, node string) error {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if _, err := e.NodeRemove(ctx, node, client.NodeRemoveOptions{}); err != nil {
+	if _, err := e.NodeRemove(ctx, node, client.NodeRemoveOptions{Force: true}); err != nil {
 		return errs.New(errs.Unavailable, "remove node %s from the swarm: %w", node, err)
 	}
 	return nil

@@ -50,9 +50,8 @@ func (v view) next() (step, error) {
 			`check its clock. If the machine was off for weeks, run "waypoint machine recover USER@HOST" with any server`)
 	case e.Problem != "":
 		return step{}, errs.New(errs.Conflict, "the Docker engine of this machine has a problem with its swarm: %s. "+
-			"If too many managers are lost for good, run \"docker swarm init --force-new-cluster\" on one that is "+
-			"left. If this machine was removed from the swarm, or asks a manager that is gone, "+
-			"run \"docker swarm leave --force\" here", e.Problem)
+			`The other managers may still have a quorum, so first check that this machine reaches them at the ports %s. `+
+			`If they are lost for good, or this machine was removed, see "waypoint help troubleshooting"`, e.Problem, ports)
 	case e.Starting:
 		return step{}, nil
 	case e.Unfit != "":

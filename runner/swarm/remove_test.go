@@ -91,6 +91,8 @@ func TestALostManagerOutsideOfTheRaftGroupIsNoManager(t *testing.T) {
 	}{
 		{"lost", swarm.NodeStateDown, unreachable, true},
 		{"lost, after --force-new-cluster", swarm.NodeStateDown, nil, false},
+		{"lost, right after --force-new-cluster", swarm.NodeStateUnknown, nil, false},
+		{"not heard from since an election", swarm.NodeStateUnknown, unreachable, true},
 		{"being promoted", swarm.NodeStateReady, nil, true},
 	} {
 		node := describeNode(swarm.Node{
@@ -100,6 +102,9 @@ func TestALostManagerOutsideOfTheRaftGroupIsNoManager(t *testing.T) {
 		})
 		if node.Manager != c.want {
 			t.Errorf("%s: Manager is %t, want %t", c.name, node.Manager, c.want)
+		}
+		if !c.want && !node.Down {
+			t.Errorf("%s: the node is not down, so its removal would wait", c.name)
 		}
 	}
 }
