@@ -72,6 +72,9 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 	case jobpb.MachineWork_ACTION_ACTIVATE:
 		return r.host + " is back in the swarm", r.activate(ctx)
 	case jobpb.MachineWork_ACTION_EVACUATE:
+		if r.force {
+			return r.evacuateImpaired(ctx)
+		}
 		return r.evacuate(ctx, nodes)
 	case jobpb.MachineWork_ACTION_SPREAD:
 		moved, err := r.spread(ctx)

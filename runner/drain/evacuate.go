@@ -38,27 +38,15 @@ func (r *run) evacuate(ctx context.Context, nodes []swarm.Node) (message string,
 	if reason := r.needsNoEvacuation(ctx, nodes); reason != "" {
 		return reason, nil
 	}
-	apps, err := r.apps(ctx)
+	apps, err := r.movableApps(ctx)
 	if err != nil {
 		return "", err
 	}
-	apps = slices.DeleteFunc(apps, func(a *app) bool {
-		return !a.hasTasksHere() || a.service.PinnedNode() != "" || len(a.service.Copies()) > 0
-	})
 	if len(apps) == 0 {
 		return "no app without volumes was on " + r.host, nil
 	}
-	for _, a := range apps {
-		a.printf("starting on another machine")
-	}
-	// An app that cannot be changed, as when it has just been removed, must not keep the others waiting.
-	refused := engine.Each(apps, func(a *app) error { return a.service.AvoidLostNodes(ctx) })
-	err = r.changeNode(ctx, func(spec *swarm.NodeSpec) {
-		if spec.Labels == nil {
-			spec.Labels = map[string]string{}
-		}
-		spec.Labels[engine.LabelLost] = "true"
-	})
+
+	refused, err := r.reject(ctx, apps)
 	if err != nil {
 		return "", err
 	}
@@ -70,6 +58,42 @@ func (r *run) evacuate(ctx context.Context, nodes []swarm.Node) (message string,
 		return "the swarm to count " + r.host + " as down", err
 	})
 	return "the apps without volumes have left " + r.host, errors.Join(refused, err)
+}
+
+// evacuateImpaired is evacuate for a machine that is on. The label stays, because the swarm may never count the node as
+// down. An app that may run nowhere else stays too.
+func (r *run) evacuateImpaired(ctx context.Context) (message string, err error) {
+	apps, err := r.movableApps(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	refused, err := r.reject(ctx, slices.DeleteFunc(apps, func(a *app) bool { return a.confined }))
+	return "the apps without volumes leave " + r.host, errors.Join(refused, err)
+}
+
+// movableApps returns the apps on the node that have no volumes.
+func (r *run) movableApps(ctx context.Context) ([]*app, error) {
+	apps, err := r.apps(ctx)
+	return slices.DeleteFunc(apps, func(a *app) bool {
+		return !a.hasTasksHere() || a.service.PinnedNode() != "" || len(a.service.Copies()) > 0
+	}), err
+}
+
+// reject makes the swarm replace the tasks of some apps on the node. An app that cannot be changed, as when it has just
+// been removed, must not keep the others waiting, so its error is returned apart.
+func (r *run) reject(ctx context.Context, apps []*app) (refused, err error) {
+	for _, a := range apps {
+		a.printf("starting on another machine")
+	}
+	refused = engine.Each(apps, func(a *app) error { return a.service.AvoidLostNodes(ctx) })
+
+	return refused, r.changeNode(ctx, func(spec *swarm.NodeSpec) {
+		if spec.Labels == nil {
+			spec.Labels = map[string]string{}
+		}
+		spec.Labels[engine.LabelLost] = "true"
+	})
 }
 
 // needsNoEvacuation says why the swarm can be left to itself, or returns "". A machine also counts as lost if only its

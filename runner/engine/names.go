@@ -36,7 +36,8 @@ const (
 
 	// LabelDrained is on the node of a drained machine. It has the availability that the node gets back.
 	LabelDrained = "waypoint.drained"
-	// LabelLost is "true" on the node of a lost machine, until the swarm counts that node as down.
+	// LabelLost is "true" on the node of a lost machine, until the swarm counts that node as down. On that of an
+	// impaired machine, it stays until the machine resumes.
 	LabelLost = "waypoint.lost"
 )
 

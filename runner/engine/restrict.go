@@ -13,6 +13,9 @@ import (
 // avoidConstraint begins the placement constraint that keeps a service off one node.
 const avoidConstraint = "node.id!="
 
+// NotOnLostNodes is the placement constraint that keeps a service off the nodes with LabelLost.
+const NotOnLostNodes = "node.labels." + LabelLost + "!=true"
+
 // Restriction says where a service may have tasks while its instances move. A change of it restarts no task on the
 // nodes that it allows.
 type Restriction struct {
@@ -68,9 +71,8 @@ func (r Restriction) applyTo(spec *swarm.ServiceSpec) {
 // AvoidLostNodes makes the swarm replace the service's tasks on a node as soon as that node gets LabelLost. It restarts
 // no task on other nodes.
 func (s *Service) AvoidLostNodes(ctx context.Context) error {
-	const constraint = "node.labels." + LabelLost + "!=true"
 	avoids := func(spec *swarm.ServiceSpec) bool {
-		return spec.TaskTemplate.Placement != nil && slices.Contains(spec.TaskTemplate.Placement.Constraints, constraint)
+		return spec.TaskTemplate.Placement != nil && slices.Contains(spec.TaskTemplate.Placement.Constraints, NotOnLostNodes)
 	}
 	if avoids(&s.Spec) {
 		return nil
@@ -80,7 +82,7 @@ func (s *Service) AvoidLostNodes(ctx context.Context) error {
 			spec.TaskTemplate.Placement = &swarm.Placement{}
 		}
 		if !avoids(spec) {
-			spec.TaskTemplate.Placement.Constraints = append(spec.TaskTemplate.Placement.Constraints, constraint)
+			spec.TaskTemplate.Placement.Constraints = append(spec.TaskTemplate.Placement.Constraints, NotOnLostNodes)
 		}
 	})
 	if err != nil {

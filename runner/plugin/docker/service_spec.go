@@ -35,6 +35,9 @@ func newServiceSpec(
 	}
 	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
 	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
+	if len(placement.Constraints) == 0 { // Any other service may have no place but a machine that is impaired.
+		placement.Constraints = []string{engine.NotOnLostNodes}
+	}
 	if len(body.spec().LinkedFiles(req)) > 0 {
 		task.Mounts = append(task.Mounts, engine.FilesMount())
 	}
