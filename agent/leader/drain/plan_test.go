@@ -212,6 +212,29 @@ func TestRepairsBackOffAndEnd(t *testing.T) {
 	}
 }
 
+func TestRepairsAreLeftToTheCommandThatRemovesAMachine(t *testing.T) {
+	now := time.Now()
+	removal := func(byCommand bool, ago time.Duration) []*jobpb.Job {
+		spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_SWARM, LostMachine: "b", Force: byCommand}
+		return []*jobpb.Job{{Spec: spec, EndedAt: timestamppb.New(now.Add(-ago))}}
+	}
+
+	for name, c := range map[string]struct {
+		jobs      []*jobpb.Job
+		unchanged time.Duration
+		want      bool
+	}{
+		"just now":                    {removal(true, time.Second), time.Hour, true},
+		"the command was interrupted": {removal(true, removalPatience), time.Hour, false},
+		"by hand":                     {removal(false, time.Second), time.Hour, false},
+		"a machine was added since":   {removal(true, time.Minute), time.Second, false},
+	} {
+		if got := isRemovalUnderWay(c.jobs, now.Add(-c.unchanged), now); got != c.want {
+			t.Errorf("%s: the removal is under way: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestDrainsWaitForVolumesWithCopies(t *testing.T) {
 	hasVolume := func(v *view) { v.volumes = []string{"volume uploads"} }
 	prepared := job(prepare, succeeded)

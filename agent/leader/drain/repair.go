@@ -15,6 +15,8 @@ const (
 	maxRepairs = 4
 	// joinPatience is how long repairs wait for a new machine to join the swarm, so that it can get members.
 	joinPatience = 15 * time.Minute
+	// removalPatience is how long repairs are left to the command that has removed a machine.
+	removalPatience = 2 * time.Minute
 )
 
 // dueRepairs returns the jobs that give databases their missing members. No database is repaired during a drain.
@@ -31,8 +33,23 @@ func dueRepairs(tx *state.Tx, now time.Time) []*jobpb.Spec {
 	for _, job := range tx.MachineJobs() {
 		changedAt = clock.Later(changedAt, job.GetCreatedAt().AsTime())
 	}
-	return slices.DeleteFunc(members.Repairs(tx), func(spec *jobpb.Spec) bool {
+	due := slices.DeleteFunc(members.Repairs(tx), func(spec *jobpb.Spec) bool {
 		return !isRepairDue(spec, tx.JobsOfProject(spec.GetProject()), changedAt, now)
+	})
+	if len(due) > 0 && isRemovalUnderWay(tx.JobsOfProject(""), changedAt, now) {
+		return nil
+	}
+	return due
+}
+
+// isRemovalUnderWay reports whether "waypoint machine" has just taken a machine out of the swarm, and nothing has changed
+// since. That command repairs the databases next, with the user's consent to lose writes. It would have to wait until a
+// repair without that consent has failed.
+func isRemovalUnderWay(jobs []*jobpb.Job, since, now time.Time) bool {
+	return slices.ContainsFunc(jobs, func(job *jobpb.Job) bool {
+		isRemoval := job.GetSpec().GetLostMachine() != "" && job.GetSpec().GetForce()
+		endedAt := job.GetEndedAt().AsTime()
+		return isRemoval && endedAt.After(since) && now.Sub(endedAt) < removalPatience
 	})
 }
 
