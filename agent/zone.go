@@ -103,7 +103,9 @@ func (a *Agent) newZone(store *state.Store) (err error) {
 	if len(self.PublicAddrs) == 0 && own.IsValid() {
 		self.PublicAddrs = []string{own.Addr().WithZone("").String()}
 	}
-	monitor := probe.Monitor{Store: store, NodeID: self.GetId(), Ask: a.askToProbe, Logger: a.logger.Named("zone")}
+	monitor := probe.Monitor{
+		Store: store, NodeID: self.GetId(), Ask: a.askToProbe, Silence: a.silenceOf, Logger: a.logger.Named("zone"),
+	}
 	a.whileLeader("zone", monitor.Run)
 	a.checkDomains(store)
 	return nil
@@ -153,6 +155,7 @@ func (a *Agent) serveZone(ctx context.Context) error {
 		Store:     a.node.Store,
 		Self:      a.cluster.Self,
 		Freshness: freshness,
+		IsCutOff:  a.cluster.Membership.Health.IsCutOff,
 		Logger:    a.logger.Named("zone"),
 	})
 	return server.Run(ctx, a.urls.dns)

@@ -33,12 +33,17 @@ func newLimiter() *limiter {
 
 // allow takes a token for an answer to addr, and reports whether its bucket had a token.
 func (l *limiter) allow(addr netip.Addr, now time.Time) bool {
+	hash := maphash.Comparable(l.seed, networkOf(addr))
+	return l.buckets[hash%uint64(len(l.buckets))].AllowN(now, 1)
+}
+
+// networkOf returns the network of a client. Large resolvers ask from many addresses.
+func networkOf(addr netip.Addr) [16]byte {
 	addr = addr.Unmap()
 	bits := networkBits6
 	if addr.Is4() {
 		bits = networkBits4
 	}
 	network, _ := addr.Prefix(bits) // It cannot fail: the address has more bits than the prefix.
-	hash := maphash.Comparable(l.seed, network.Addr().As16())
-	return l.buckets[hash%uint64(len(l.buckets))].AllowN(now, 1)
+	return network.Addr().As16()
 }

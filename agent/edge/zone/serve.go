@@ -82,7 +82,12 @@ func (z *Zone) Run(ctx context.Context, port *Port) error {
 // serve answers one query. The library has already refused queries whose header announces no question.
 func (z *Zone) serve(w dns.ResponseWriter, query *dns.Msg) {
 	panicErr := task.Protect(func() error {
-		reply := z.reply(query, w.RemoteAddr(), time.Now())
+		now := time.Now()
+		if z.defers(query, w.RemoteAddr(), now) {
+			return nil
+		}
+
+		reply := z.reply(query, w.RemoteAddr(), now)
 		if err := w.WriteMsg(reply); err != nil {
 			z.cfg.Logger.Debug("cannot answer a query", "client", w.RemoteAddr(), "error", err)
 		}

@@ -29,19 +29,25 @@ type Config struct {
 	Store     *state.Store
 	Self      *clusterpb.Node  // as the node announces itself
 	Freshness func() Freshness // if nil, the state always counts as Current
-	Logger    hclog.Logger
+	// IsCutOff reports whether the node has had no leader for longer than an election takes. It may be nil.
+	IsCutOff func() bool
+	Logger   hclog.Logger
 }
 
 // Zone answers queries.
 type Zone struct {
 	cfg     Config
 	limiter *limiter
+	asked   questions
 }
 
 // New returns a zone that serves nothing yet.
 func New(cfg Config) *Zone {
 	if cfg.Freshness == nil {
 		cfg.Freshness = func() Freshness { return Current }
+	}
+	if cfg.IsCutOff == nil {
+		cfg.IsCutOff = func() bool { return false }
 	}
 	return &Zone{cfg: cfg, limiter: newLimiter()}
 }

@@ -35,6 +35,8 @@ const (
 	reportWait = 500 * time.Millisecond
 	// witnesses is how many other nodes must fail to connect, if the cluster has so many.
 	witnesses = 2
+	// staleAfter is how long a node may not answer the leader. It then serves by an old state, whatever the probes find.
+	staleAfter = 5 * time.Second
 	// nodeVersion is the version of the node protocol that introduced the command NodeURLReport.
 	nodeVersion = 4
 )
@@ -75,8 +77,10 @@ type Monitor struct {
 	NodeID string
 	// Ask makes a witness, which may be this node, call URL for a node. Failure is the text of the error that URL
 	// has returned. An error means that the witness has not reported a result.
-	Ask    func(ctx context.Context, witnessID string, node *clusterpb.Node) (failure string, err error)
-	Logger hclog.Logger
+	Ask func(ctx context.Context, witnessID string, node *clusterpb.Node) (failure string, err error)
+	// Silence returns for how long a node has not answered the leader. It is long if it never has. It may be nil.
+	Silence func(nodeID string) time.Duration
+	Logger  hclog.Logger
 }
 
 // finding is the result of a probe.
@@ -90,6 +94,13 @@ const (
 
 // Run works as the leader until ctx ends.
 func (m Monitor) Run(ctx context.Context, term leader.Term) error {
+	began := time.Now()
+	isStale := func(node *clusterpb.Node) bool {
+		// A new leader has not heard from anybody yet, which is no reason to list a node again either.
+		hasHadTime := time.Since(began) >= staleAfter || node.GetUrlDownAt() != nil
+		return m.Silence != nil && hasHadTime && m.Silence(node.GetId()) >= staleAfter
+	}
+
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -102,7 +113,7 @@ func (m Monitor) Run(ctx context.Context, term leader.Term) error {
 			continue
 		}
 		if tx.Meta().NodeVersion >= nodeVersion {
-			m.round(ctx, term, tx.Nodes())
+			m.round(ctx, term, tx.Nodes(), isStale)
 		}
 		select {
 		case <-ticker.C:
@@ -113,9 +124,14 @@ func (m Monitor) Run(ctx context.Context, term leader.Term) error {
 }
 
 // round probes all nodes and records what has changed.
-func (m Monitor) round(ctx context.Context, term leader.Term, nodes []*clusterpb.Node) {
+func (m Monitor) round(ctx context.Context, term leader.Term, nodes []*clusterpb.Node, isStale func(*clusterpb.Node) bool) {
 	targets := slices.DeleteFunc(slices.Clone(nodes), func(n *clusterpb.Node) bool { return n.GetUrlAddr() == "" })
-	findings := each(targets, func(node *clusterpb.Node) finding { return m.confirm(ctx, node, nodes) })
+	findings := each(targets, func(node *clusterpb.Node) finding {
+		if isStale(node) {
+			return down
+		}
+		return m.confirm(ctx, node, nodes)
+	})
 	if !slices.Contains(findings, up) {
 		// A firewall between the nodes is more likely than all nodes being down, so each node probes itself.
 		findings = each(targets, func(node *clusterpb.Node) finding {
