@@ -12,6 +12,7 @@ import (
 	"waypoint/agent/edge/zone/probe"
 	"waypoint/agent/leader"
 	"waypoint/agent/leader/backups"
+	"waypoint/agent/leader/copies"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/layers"
 	"waypoint/agent/leader/notify"
@@ -174,6 +175,7 @@ func (a *Agent) newSessions(store *state.Store) {
 		Instances: a.instances,
 		Ask:       a.askToConnect,
 		Dial:      c.Peers.DialData,
+		Witness:   a.witnessOf,
 		Logger:    a.logger.Named("tunnel"),
 	})
 	checker.Connect = a.tunnels.Connect
@@ -222,7 +224,10 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	pruner := layers.Pruner{Store: store, Client: a.bucket.Client, Logger: a.logger.Named("layers")}
 	a.whileLeader("layers", pruner.Run)
 
-	a.lookAfterCopies(store)
+	a.judgeMachines(store)
+	handovers := leader.Loop{Store: store, Now: now, Logger: a.logger.Named("copies")}
+	a.whileLeader("copies", func(ctx context.Context, term leader.Term) error { return handovers.Run(ctx, term, copies.Plan) })
+
 	a.lookAfterBucket(store)
 	a.keepJournals(store)
 
@@ -459,6 +464,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, cfg 
 			GossipKey:       c.Membership.GossipKeys.Current,
 			RootKeys:        c.RootKeys.Answer,
 			ProbeURL:        probe.URL,
+			Confirm:         a.askWriter,
 			JournalProgress: func() []*journalpb.Progress { return a.journals.Progress() },
 			JournalAction:   a.runJournalAction,
 		}),

@@ -11,8 +11,6 @@ import (
 
 	"waypoint/agent/edge"
 	"waypoint/api/deploymentpb"
-	"waypoint/api/linkpb"
-	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/link"
 	"waypoint/internal/task"
@@ -99,16 +97,6 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 // older.
 func (a *Agent) newestRow(instance *deploymentpb.Instance) *deploymentpb.Instance {
 	return cmp.Or(a.instances.Row(instance.GetId()), instance)
-}
-
-// confirmWrites implements edge.Config.Confirm.
-func (a *Agent) confirmWrites(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) (uint64, error) {
-	client, err := a.links.Client(link.Target{Addr: writer.GetAddr(), Key: writer.GetFacts().GetStore().GetKey()})
-	if err != nil {
-		return 0, err
-	}
-	answer, err := client.Confirm(ctx, volume)
-	return answer.GetPendingTicket(), err
 }
 
 // serveURLs answers requests until the edge is shut down. It returns, and ends running requests, when ctx ends.

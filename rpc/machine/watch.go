@@ -132,6 +132,7 @@ func (s *Service) wanted(tx *state.Tx, tokenID string) (*machinepb.WatchResponse
 			StoreKey:  other.GetFacts().GetStore().GetKey(),
 			Down:      other.GetDownSince() != nil,
 			Deposed:   slices.Contains(deposed, other.GetName()),
+			Isolated:  tx.Isolated(other.GetName()),
 		})
 	}
 	return response, nil

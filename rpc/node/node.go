@@ -15,9 +15,12 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
 	"waypoint/api/journalpb"
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/rpc/call"
+	"waypoint/rpc/names"
 	"waypoint/rpc/session/exec"
 	"waypoint/rpc/session/instance"
 )
@@ -86,6 +89,7 @@ var _ Sessions = (*exec.Sessions)(nil)
 // Tunnels connect instances that are attached to this node with other nodes.
 type Tunnels interface {
 	Ask(req *nodepb.ConnectRequest) error
+	Detour(ctx context.Context, instance *deploymentpb.Instance, req *nodepb.ConnectRequest) error
 }
 
 // Edge is this node's URL service.
@@ -124,6 +128,8 @@ type Config struct {
 	GossipKey  func() []byte                          // returns nil if this node's key may be out of date
 	RootKeys   func(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error)
 	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to a node's URL service
+	// Confirm asks the writer of a volume itself, and returns the pending ticket.
+	Confirm func(ctx context.Context, writer *machinepb.Machine, volume *linkpb.Ref) (uint64, error)
 
 	JournalProgress func() []*journalpb.Progress // returns nothing on a follower
 	JournalAction   func(ctx context.Context, instanceID, action string) (output string, err error)
@@ -280,10 +286,34 @@ func (s *Service) Connect(ctx context.Context, req *nodepb.ConnectRequest) (*nod
 		return nil, errs.New(errs.Invalid,
 			"connect: node %s asks for a connection to node %s", call.From(ctx).NodeID, req.GetNodeId())
 	}
+	if req.GetDetour() {
+		instance := s.cfg.Local.Store.Read().Instance(req.GetInstanceId())
+		if instance == nil {
+			return nil, errs.New(errs.NotFound, "connect: this node knows no instance %q", names.Short(req.GetInstanceId()))
+		}
+		return &nodepb.ConnectResponse{}, s.cfg.Tunnels.Detour(ctx, instance, req)
+	}
+
 	if err := s.cfg.Tunnels.Ask(req); err != nil {
 		return nil, err
 	}
 	return &nodepb.ConnectResponse{}, nil
+}
+
+// ConfirmWrites asks the writer of a volume for a node that cannot reach it.
+func (s *Service) ConfirmWrites(
+	ctx context.Context, req *nodepb.ConfirmWritesRequest,
+) (*nodepb.ConfirmWritesResponse, error) {
+	writer := s.cfg.Local.Store.Read().Machine(req.GetMachine())
+	if writer == nil {
+		return nil, errs.New(errs.NotFound, "confirm: this node knows no machine %q", names.Short(req.GetMachine()))
+	}
+
+	pending, err := s.cfg.Confirm(ctx, writer, &linkpb.Ref{
+		Id: req.GetVolumeId(), Generation: req.GetGeneration(), BootId: req.GetBootId(),
+		Patient: req.GetPatient(), Ticket: req.GetTicket(),
+	})
+	return &nodepb.ConfirmWritesResponse{PendingTicket: pending}, errs.FromStatus(err)
 }
 
 // Drain waits until this node's URL service has no more requests at some instances.

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the part of the machine service that keeps volumes with copies. Machines always know the newest row
-// here. The model in fsm/state/handover covers late rows and broken links.
+// here. The model in fsm/state/handover covers late rows.
 
 // replica is what one machine has of a volume.
 type replica struct {
@@ -77,7 +77,7 @@ func replicate(w *world, v *copiespb.Volume, writer *replica) (current []string,
 	for _, holder := range v.GetHolders() {
 		m := w.machine(holder.GetMachine())
 		r := m.replicas[v.GetId()]
-		if r == nil || r == writer || !m.isOn || r.obeys != v.GetGeneration() {
+		if r == nil || r == writer || !takesRounds(m, w.machine(v.GetWriter())) || r.obeys != v.GetGeneration() {
 			continue
 		}
 		writer.sendTo(r, v, round)
@@ -89,6 +89,9 @@ func replicate(w *world, v *copiespb.Volume, writer *replica) (current []string,
 
 // keepVolumes follows the rows of the machine's volumes, until it has something to tell the cluster.
 func (m *machine) keepVolumes() bool {
+	if m.diskStalls() {
+		return false
+	}
 	for _, v := range m.w.tx.AllCopies() {
 		holder := v.Holder(m.name)
 		if holder == nil {
@@ -148,7 +151,7 @@ func (m *machine) handOver(v *copiespb.Volume, r *replica) *copiespb.Round {
 		return r.newest
 	}
 	source := m.w.machine(v.GetHandover().GetSource())
-	if source.isOn && source.replicas[v.GetId()].has(round) {
+	if takesRounds(source, m) && source.replicas[v.GetId()].has(round) {
 		source.replicas[v.GetId()].sendTo(r, v, round)
 	}
 	if r.has(round) {

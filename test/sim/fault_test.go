@@ -24,6 +24,9 @@ type fault struct {
 func allFaults() []fault {
 	return []fault{
 		{"a power cut", cutPower},
+		{"a broken link", breakLink},
+		{"the end of Docker", stopDocker},
+		{"a disk that stalls", stallDisk},
 		{"the crash of a runner", crashRunner},
 		{"the loss of a job's lease", loseLease},
 		{"a change of the leader", deposeLeader},

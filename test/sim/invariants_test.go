@@ -94,6 +94,7 @@ func checkDrains(w *world) {
 		w.violate("the machines %s and %s both have a drain", drained[0].GetName(), drained[1].GetName())
 	}
 	for _, m := range w.machines {
+		noteAutomaticDrain(m)
 		if len(m.drainAwaits) == 0 {
 			continue
 		}
@@ -108,7 +109,7 @@ func checkDrains(w *world) {
 
 // jobsChangingDataOn returns the IDs of the jobs that update, restore or import a volume which a machine writes.
 func jobsChangingDataOn(m *machine) (list []string) {
-	if m.row().GetDownSince() != nil {
+	if m.row().GetDownSince() != nil || m.row().GetImpairment() != nil {
 		return nil // A drain takes nothing more from them.
 	}
 	for _, job := range activeJobs(m.w) {

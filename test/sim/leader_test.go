@@ -14,11 +14,13 @@ import (
 	"waypoint/agent/leader/backups"
 	"waypoint/agent/leader/copies"
 	"waypoint/agent/leader/drain"
+	"waypoint/agent/leader/health"
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/patch"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 )
@@ -138,19 +140,27 @@ func (t leaderTask) planManifest(tx *state.Tx, now time.Time) ([]commandpb.Kind,
 }
 
 func (t leaderTask) watchMachines() {
-	watcher := copies.Task{
+	watcher := health.Task{
 		Store:   t.store,
-		Silence: func(node string) time.Duration { return t.machine(node).silence() },
-		Answers: func(_ context.Context, m *machinepb.Machine) bool { return t.machine(m.GetName()).isOn },
-		Now:     time.Now,
-		Logger:  hclog.NewNullLogger(),
+		Server:  t.term.machine.name,
+		Silence: func(node string) time.Duration { return silenceAt(t.term.machine, t.machine(node)) },
+		Observe: func(_ context.Context, m *machinepb.Machine, _ bool) (*linkpb.Observation, bool) {
+			return observe(t.term.machine, t.machine(m.GetName()))
+		},
+		HandOver: func() error { return errors.New("no other server wants to lead") },
+		Now:      time.Now,
+		Logger:   hclog.NewNullLogger(),
 	}
-	isInDoubt := func(m *machine) bool { return !m.isOn || m.row().GetDownSince() != nil }
+	isInDoubt := func(m *machine) bool {
+		row := m.row()
+		isUnhealthy := row.GetDownSince() != nil || row.GetImpairment() != nil || row.GetDrain().IsAutomatic()
+		return !m.isOn || m.partialFault() != nil || isUnhealthy
+	}
 	hasWork := func() bool { return slices.ContainsFunc(t.machines, isInDoubt) }
 	for {
 		t.waitUntil(patience, hasWork)
-		for known := (copies.Signs{}); hasWork(); t.sleep(time.Second) {
-			watcher.CheckMachines(t.ctx, t, known)
+		for known := (health.Signs{}); hasWork(); t.sleep(time.Second) {
+			watcher.Check(t.ctx, t, known)
 		}
 	}
 }

@@ -32,6 +32,7 @@ type machine struct {
 	isOn           bool
 	offAt, bootsAt time.Time
 	boots, runners int
+	fault          *partialFault // the last one, which may have ended
 	bootID         string
 	runnerID       string
 	formerRunners  []string // those that have ended, and that the cluster takes for attached
@@ -88,6 +89,10 @@ func (m *machine) powerOff(downtime time.Duration) {
 }
 
 func (m *machine) followPower() {
+	if m.fault != nil && m.partialFault() == nil {
+		m.fault = nil
+		m.w.happen("the fault of machine %s ends", m.name)
+	}
 	if !m.isOn && !time.Now().Before(m.bootsAt) && m.boots > 0 {
 		m.boot()
 	}
@@ -159,6 +164,7 @@ func (m *machine) reportFacts() bool {
 		MemoryAvailableBytes: plenty,
 		DiskFreeBytes:        plenty,
 		Confines:             true,
+		Observes:             true,
 		KeepsOffline:         true,
 	}})
 }

@@ -100,7 +100,8 @@ func goals() []string {
 		"a restore to a point of the journal", "a plan for a time after a restore", "a plan for a site that is gone",
 		"a restore to a version that no backup has", "a check of the age in the status", "the undo of a restore",
 		"a restore from the snapshot of a backup", "the installation of a clone", "the undo of an unfinished restore",
-		"the backup to the bucket within a restore",
+		"the backup to the bucket within a restore", "an automatic drain", "an automatic drain during an update",
+		"an automatic drain during a restore", "an impairment during an admin's drain",
 	}
 	for _, c := range userCommands() {
 		wanted = append(wanted, "waypoint "+c.name)

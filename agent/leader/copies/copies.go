@@ -1,37 +1,20 @@
-// Package copies looks after the volumes with copies, as a task of the leader. It records which machines are down or
-// lost, lets the state machine take the steps that only time or a drain makes due, and submits the jobs that send apps
-// to the writers of their volumes. Without such volumes and without a swarm, it only watches the state.
+// Package copies looks after the volumes with copies, as a task of the leader. It lets the state machine take the steps
+// that only time or a drain makes due, and submits the jobs that send apps to the writers of their volumes.
 //
 // It must not know how commands reach the cluster, nor decide which machine may write.
 package copies
 
 import (
-	"context"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/proto"
 
-	"waypoint/agent/leader"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
-	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 	"waypoint/fsm/state/handover"
-	"waypoint/internal/task"
 )
-
-// Task is the task. Every node has one, and the leader runs it.
-type Task struct {
-	Store *state.Store
-	// Silence returns for how long a server, which may be this one, has not answered. It is long if it never has.
-	Silence func(nodeID string) time.Duration
-	// Answers reports whether the machine service of a machine answers before ctx ends.
-	Answers func(ctx context.Context, machine *machinepb.Machine) bool
-	Now     func() time.Time // the cluster's time
-	Logger  hclog.Logger
-}
 
 const (
 	// busyWait is the longest time between two plans while a volume is not active, since some steps only need time.
@@ -39,15 +22,6 @@ const (
 	// idleWait is the longest time between two plans while there are volumes.
 	idleWait = time.Hour
 )
-
-// Run works as the leader until ctx ends.
-func (t Task) Run(ctx context.Context, term leader.Term) error {
-	loop := leader.Loop{Store: t.Store, Now: t.Now, Logger: t.Logger}
-	return task.Run(ctx,
-		func(ctx context.Context) error { return t.watchMachines(ctx, term) },
-		func(ctx context.Context) error { return loop.Run(ctx, term, Plan) },
-	)
-}
 
 // Plan is the leader.Plan for the volumes of all workspaces.
 func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {

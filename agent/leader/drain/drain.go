@@ -7,6 +7,8 @@
 // A drain first waits for the jobs that change data on the machine. Members and proxies of databases stop last, so
 // that apps can use them to the end. A drain never gives up, but a forced one stops what is left after 2 minutes.
 //
+// The drain of an impaired machine waits for none of that. Package agent/leader/health follows one through the code.
+//
 // A machine has resumed when its server, runner, members and copies have caught up, and it has its share of the
 // instances. Primaries and the writers of volumes do not move back.
 //

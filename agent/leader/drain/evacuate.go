@@ -10,8 +10,11 @@ import (
 	"waypoint/internal/ids"
 )
 
-// PlanEvacuations is the leader.Plan for the jobs that start the apps of lost machines elsewhere. Apps with volumes
-// need none, because they follow their volumes.
+// retryEvacuation is the first pause after a job that has failed or was canceled. Apps may be down meanwhile.
+const retryEvacuation = time.Second
+
+// PlanEvacuations is the leader.Plan for the jobs that start the apps of machines elsewhere that are lost or taken out.
+// Apps with volumes need none, because they follow their volumes.
 func PlanEvacuations(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {
 	wait = state.NoTimeout
 	if !tx.Evacuates() {
@@ -19,19 +22,19 @@ func PlanEvacuations(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait ti
 	}
 	for _, m := range tx.Machines() {
 		e := evacuationsOf(tx, m)
-		isEmpty := tx.Emptied(m.GetName()) && m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINED
-		// A job that was interrupted may have left its label on the node, which the next job removes.
-		isWanted := (m.GetLost() && !e.succeeded && !isEmpty) || e.interrupted
+		force := tx.TakenOut(m.GetName())
+		isWanted := e.isWanted(tx, m)
 		isRunning := e.active.GetState() == jobpb.State_STATE_RUNNING
-		runnerIsDown := isRunning && tx.Machine(tx.Runner(e.active.GetRunnerId()).GetHost()).GetDownSince() != nil
+		runnerIsDown := isRunning && tx.IsOut(tx.Runner(e.active.GetRunnerId()).GetHost())
+		isTooGentle := e.active != nil && force && !e.active.GetSpec().GetMachine().GetForce()
 		switch {
-		case runnerIsDown, e.active != nil && !isRunning && !isWanted:
+		case runnerIsDown, isTooGentle, e.active != nil && !isRunning && !isWanted:
 			due = append(due, &commandpb.Command_JobCancel{JobCancel: &commandpb.JobCancel{Id: e.active.GetId()}})
 		case e.active != nil, !isWanted:
-		case e.lastEnded != nil && !isRetryDue(e.lastEnded, e.failures, retryInDrain, now):
+		case e.lastEnded != nil && !isRetryDue(e.lastEnded, e.failures, retryEvacuation, now):
 			wait = time.Second
 		default:
-			work := &jobpb.MachineWork{Host: m.GetName(), Action: jobpb.MachineWork_ACTION_EVACUATE}
+			work := &jobpb.MachineWork{Host: m.GetName(), Action: jobpb.MachineWork_ACTION_EVACUATE, Force: force}
 			spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_EVACUATE, Machine: work}
 			due = append(due, &commandpb.Command_JobSubmit{JobSubmit: &commandpb.JobSubmit{Id: ids.New(), Spec: spec}})
 		}
@@ -44,6 +47,24 @@ func PlanEvacuations(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait ti
 type evacuations struct {
 	attempts
 	interrupted bool // a job has begun since the last success, and will not succeed
+	// marked is the last success if that job was forced, and so has left its label on the node.
+	marked *jobpb.Job
+}
+
+// isWanted reports whether another job is needed.
+func (e evacuations) isWanted(tx *state.Tx, m *machinepb.Machine) bool {
+	isEmptied := tx.Emptied(m.GetName())
+	switch {
+	case e.interrupted: // It may have left its label on the node, which the next job removes or keeps.
+		return true
+	case tx.TakenOut(m.GetName()):
+		return e.marked.GetCreatedAt().AsTime().Before(m.GetDrain().GetStartedAt().AsTime())
+	case e.marked != nil: // The label must go, also if the drain was dropped instead of resumed.
+		return !isEmptied
+	}
+
+	isEmpty := isEmptied && m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINED
+	return m.GetLost() && !e.succeeded && !isEmpty
 }
 
 func evacuationsOf(tx *state.Tx, m *machinepb.Machine) (e evacuations) {
@@ -52,6 +73,9 @@ func evacuationsOf(tx *state.Tx, m *machinepb.Machine) (e evacuations) {
 		case job.GetState() == jobpb.State_STATE_SUCCEEDED:
 			isCurrent := !job.GetCreatedAt().AsTime().Before(m.GetDownSince().AsTime())
 			e = evacuations{attempts: attempts{active: e.active, succeeded: isCurrent}}
+			if job.GetSpec().GetMachine().GetForce() {
+				e.marked = job
+			}
 		case state.JobEnded(job):
 			e.interrupted = e.interrupted || job.GetAttempt() > 0
 			e.failures++

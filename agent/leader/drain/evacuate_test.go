@@ -95,3 +95,30 @@ func TestADrainedMachineIsNotEvacuated(t *testing.T) {
 	c.lose("c")
 	c.wantEvacuations(0)
 }
+
+func TestAnImpairedMachineIsKeptEmptyUntilItsDrainEnds(t *testing.T) {
+	c := newPair(t)
+	impair := func(impaired map[string]*machinepb.Impairment) {
+		c.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Impaired: impaired}})
+	}
+	wantOne := func(force bool) {
+		t.Helper()
+		job := c.wantEvacuations(1)[0]
+		if got := job.GetSpec().GetMachine().GetForce(); got != force {
+			t.Fatalf("the job has force = %t, want %t", got, force)
+		}
+		c.succeed(job.GetId())
+		c.wantEvacuations(0)
+	}
+
+	impair(map[string]*machinepb.Impairment{"c": {Cause: machinepb.Impairment_CAUSE_LINK}})
+	c.wantEvacuations(0)
+	drain := &commandpb.MachineDrain{Name: "c", Id: ids.New(), Reason: machinepb.Drain_REASON_MANUAL}
+	c.Do(&commandpb.Command_MachineDrain{MachineDrain: drain})
+	wantOne(true)
+
+	impair(nil)
+	c.wantEvacuations(0)
+	c.Do(&commandpb.Command_MachineResume{MachineResume: &commandpb.MachineResume{Name: "c"}})
+	wantOne(false)
+}

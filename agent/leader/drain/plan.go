@@ -23,6 +23,8 @@ const (
 	shutdownServerPatience = 20 * time.Second
 	// forcedPatience is how long a forced drain waits for anything.
 	forcedPatience = 2 * time.Minute
+	// impairedPatience is how long the drain of an impaired machine waits for its volumes.
+	impairedPatience = 30 * time.Second
 	// lastJobPatience is how much longer such drains wait for the job that stops the containers.
 	lastJobPatience = 3 * time.Minute
 
@@ -73,13 +75,16 @@ func next(v view) steps {
 		return v.resuming()
 	case neverWentDown:
 		return steps{resume: true}
+	case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING && v.takenOut:
+		return v.takingOut()
 	case drain.GetPostponed():
 		return steps{waiting: v.work} // The state machine begins the drain when these jobs have ended.
 	case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING:
 		return v.draining()
 	}
 	// A restart ends the drain of a server. After an upgrade or a reboot, the machine is about to resume anyway.
-	return steps{drainServer: drain.GetReason() == machinepb.Drain_REASON_MANUAL && v.server.takesClients()}
+	lasts := drain.GetReason() == machinepb.Drain_REASON_MANUAL || drain.IsAutomatic()
+	return steps{drainServer: lasts && v.server.takesClients()}
 }
 
 func (s server) takesClients() bool { return s.node != nil && s.node.GetDrainedAt() == nil }
@@ -121,6 +126,22 @@ func (v view) draining() (s steps) {
 		s.waiting = append(s.waiting, v.server.remaining()...)
 	}
 	s.waiting = append(s.waiting, v.apps...)
+	s.done = len(s.waiting) == 0
+	return s
+}
+
+// takingOut drains an impaired machine, and waits for nothing that it would have to do. An evacuation replaces its
+// instances. Only a drain that an admin has asked for also stops the apps that cannot run elsewhere.
+func (v view) takingOut() (s steps) {
+	s.drainServer = v.server.takesClients()
+	if v.elapsed() < impairedPatience {
+		s.waiting = v.volumes
+	}
+
+	stopsAll := v.hasSwarm && !v.machine.GetDrain().IsAutomatic()
+	if stopsAll && len(s.waiting) == 0 && v.elapsed() < lastJobPatience {
+		v.emptySwarmNode(&s, false)
+	}
 	s.done = len(s.waiting) == 0
 	return s
 }

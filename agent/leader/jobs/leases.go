@@ -187,7 +187,7 @@ func (l *leases) renew(renewals []*nodepb.Renewal, now time.Time) []bool {
 		fence := renewal.GetFence()
 		job := tx.Job(fence.GetJobId())
 		isCurrent := job.GetState() == jobpb.State_STATE_RUNNING && job.GetAttempt() == fence.GetAttempt()
-		if !isCurrent || job.GetRunnerId() != renewal.GetRunnerId() {
+		if !isCurrent || job.GetRunnerId() != renewal.GetRunnerId() || mustLeave(tx, job) {
 			continue
 		}
 		held := l.byJob[job.GetId()]
@@ -203,4 +203,12 @@ func (l *leases) renew(renewals []*nodepb.Renewal, now time.Time) []bool {
 		}
 	}
 	return granted
+}
+
+// mustLeave reports whether a job runs on a machine that is taken out, although it could run elsewhere. It might wait
+// for the broken part forever, while an update holds its workspace.
+func mustLeave(tx *state.Tx, job *jobpb.Job) bool {
+	target := job.GetSpec().GetTarget()
+	isBound := target.GetRunnerId() != "" || target.GetHost() != "" || job.GetSpec().AboutMachine()
+	return !isBound && tx.TakenOut(tx.Runner(job.GetRunnerId()).GetHost())
 }

@@ -95,7 +95,7 @@ func assign(
 }
 
 // assignWithoutSlots selects runners for the queued jobs that need no free slot. A runner is passed over if its
-// machine or its server's is down, although it is still attached.
+// machine or its server's is out, although it is still attached.
 func assignWithoutSlots(c capacity, assigning map[string]Assignment) (selected []Assignment) {
 	if !c.expectsParts && !hasData(c.tx) && !c.tx.Evacuates() { // This spares a look at a long queue.
 		return nil
@@ -130,12 +130,12 @@ func isBlocked(tx *state.Tx, job *jobpb.Job) bool {
 	return false
 }
 
-// isCutOff reports whether the machine of a runner, or that of its home node, is down.
+// isCutOff reports whether the machine of a runner, or that of its home node, is down or taken out.
 func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
 	home := tx.Node(runner.GetNodeId())
 	return slices.ContainsFunc(tx.Machines(), func(m *machinepb.Machine) bool {
 		isConcerned := m.GetName() == runner.GetHost() || (home != nil && m.GetServer() == home.GetName())
-		return isConcerned && m.GetDownSince() != nil
+		return isConcerned && tx.IsOut(m.GetName())
 	})
 }
 

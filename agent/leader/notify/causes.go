@@ -27,7 +27,7 @@ func (s *scan) reportAll(report *problems.Report) {
 		case raised[p.Cause]:
 			hold = 0
 		case cause == nil, s.isOpen(p.Cause):
-		case cause.Kind == problems.MachineOff, cause.Hold <= p.Hold:
+		case cause.Kind == problems.MachineOff, cause.Kind == problems.MachineImpaired, cause.Hold <= p.Hold:
 			hold += 2 * cause.Hold // The wait has an end, in case the cause keeps coming back.
 		default:
 			e.Cause = "" // The symptom is more urgent than its cause.

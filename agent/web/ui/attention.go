@@ -99,8 +99,7 @@ func (a *attention) Notices() shortList[notice] {
 // unexplained returns the problems that neither another problem nor the card of a cause explains.
 func (a *attention) unexplained() (all []*deploymentpb.Problem) {
 	for _, p := range a.problems {
-		isCause := p.GetKind() == deploymentpb.CauseMachineOff || p.GetKind() == deploymentpb.CauseMachineDrained
-		hasCard := isCause && hasCause(a.Causes, p.GetSubject().GetName())
+		hasCard := deploymentpb.IsCauseKind(p.GetKind()) && hasCause(a.Causes, p.GetSubject().GetName())
 		if p.GetCause() == "" && !hasCard {
 			all = append(all, p)
 		}

@@ -82,6 +82,8 @@ func serviceState(s *machinepb.Status) state {
 	switch {
 	case prepare.IsRebooting(s.GetMachine()) && phase == machinepb.Drain_PHASE_DRAINED:
 		return busy("Rebooting")
+	case s.GetMachine().GetImpairment() != nil:
+		return failure("Impaired")
 	case !s.GetUp():
 		return failure("Down")
 	case phase == machinepb.Drain_PHASE_DRAINING:

@@ -3,7 +3,7 @@
 // stream to connect back to the node that wants the connection, with a ticket. If it
 // cannot reach that node, its home node relays. If it shares that node's network namespace, it
 // only names its port, and the node connects to the port by itself. If it is a container on that node's machine, it
-// hands its connection to the port over.
+// hands its connection to the port over. If this node cannot reach the home node, a third node relays.
 //
 // The package must not know gRPC servers, Raft, or what is sent over the connections.
 package tunnel
@@ -28,6 +28,7 @@ import (
 	"waypoint/internal/splice"
 	"waypoint/internal/task"
 	"waypoint/protocol"
+	"waypoint/rpc/session/detour"
 )
 
 const (
@@ -45,8 +46,10 @@ type Config struct {
 	// Ask calls NodeService.Connect on another node.
 	Ask func(ctx context.Context, nodeID string, req *nodepb.ConnectRequest) error
 	// Dial opens a data connection to another node.
-	Dial   func(nodeID string, timeout time.Duration) (*tls.Conn, error)
-	Logger hclog.Logger
+	Dial func(nodeID string, timeout time.Duration) (*tls.Conn, error)
+	// Witness returns the ID of a node that may reach another one, or "". It may be nil.
+	Witness func(unreachedID string) string
+	Logger  hclog.Logger
 }
 
 // Instances are the instances that are attached to this node.
@@ -172,7 +175,12 @@ func (t *Tunnels) request(ctx context.Context, homeID string, req *nodepb.Connec
 	if homeID == t.cfg.NodeID {
 		return t.Ask(req)
 	}
-	return t.cfg.Ask(ctx, homeID, req)
+
+	ask := func(ctx context.Context) (struct{}, error) { return struct{}{}, t.cfg.Ask(ctx, homeID, req) }
+	_, err := detour.Call(ctx, ask, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, t.askWitness(ctx, homeID, req)
+	})
+	return err
 }
 
 // take returns the waiter for a ticket and forgets it: a ticket is valid once.
@@ -294,12 +302,8 @@ func (t *Tunnels) relay(
 		return errs.New(errs.Unauthenticated, "connect: no node waits for this ticket")
 	}
 	release()
-	peer, err := t.cfg.Dial(nodeID, ticketLifetime)
+	peer, err := t.greet(hello)
 	if err != nil {
-		return err
-	}
-	if err := protocol.WriteDataHello(peer, hello); err != nil {
-		peer.Close()
 		return err
 	}
 	stop := context.AfterFunc(ctx, func() {
@@ -309,4 +313,17 @@ func (t *Tunnels) relay(
 	defer stop()
 	splice.Join(conn, peer)
 	return nil
+}
+
+// greet opens a data connection to the node that waits for a hello.
+func (t *Tunnels) greet(hello *entrypointpb.DataHello) (*tls.Conn, error) {
+	peer, err := t.cfg.Dial(hello.GetNodeId(), ticketLifetime)
+	if err != nil {
+		return nil, err
+	}
+	if err := protocol.WriteDataHello(peer, hello); err != nil {
+		peer.Close()
+		return nil, err
+	}
+	return peer, nil
 }

@@ -32,6 +32,7 @@ type fixture struct {
 	t         *testing.T
 	home      *node
 	edge      *node
+	witness   *node // It is set if the edge cannot reach the home node.
 	instance  *entrypoint.Tunnels
 	blocked   string                      // address that the instance cannot reach
 	forgotten bool                        // the instance does not connect back
@@ -74,7 +75,16 @@ func (f *fixture) newNode(id string) *node {
 	n := &node{id: id, addr: listener.Addr().String()}
 	n.Tunnels = tunnel.New(tunnel.Config{
 		NodeID: id, Addr: n.addr, Instances: f, Logger: hclog.NewNullLogger(),
-		Ask: func(_ context.Context, _ string, req *nodepb.ConnectRequest) error { return f.home.Ask(req) },
+		Witness: func(string) string { return "witness" },
+		Ask: func(ctx context.Context, to string, req *nodepb.ConnectRequest) error {
+			switch {
+			case to == "witness" && f.witness != nil:
+				return f.witness.Detour(ctx, instanceRow(req.GetInstanceId()), req)
+			case id == "edge" && f.witness != nil:
+				return errors.New("no route to host")
+			}
+			return f.home.Ask(req)
+		},
 		Dial: func(string, time.Duration) (*tls.Conn, error) {
 			return dial(f.t.Context(), f.edge.addr, protocol.DataALPN)
 		},
@@ -176,6 +186,18 @@ func TestAnyNodeReachesThePortOfAnInstance(t *testing.T) {
 				t.Errorf("got %q", got)
 			}
 		})
+	}
+}
+
+func TestANodeThatCannotReachTheHomeNodeAsksAnother(t *testing.T) {
+	f := newFixture(t)
+	f.witness = f.newNode("witness")
+	f.blocked = f.edge.addr
+
+	conn, err := f.edge.Connect(t.Context(), instanceRow("i1"), app(t))
+	must.NoError(t, err)
+	if got := converse(t, conn, "hello"); got != "HELLO" {
+		t.Errorf("the answer is %q, want HELLO", got)
 	}
 }
 

@@ -1,4 +1,4 @@
-package copies_test
+package health_test
 
 import (
 	"context"
@@ -10,10 +10,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"waypoint/agent/leader"
 	"waypoint/agent/leader/copies"
+	"waypoint/agent/leader/health"
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
+	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/fsm/state"
 	"waypoint/rpc/rpctest"
@@ -26,6 +29,8 @@ type cluster struct {
 	id    string
 	aOff  atomic.Bool
 	asked atomic.Int64
+
+	observations sync.Map // by the name of a machine
 }
 
 func simulate(t *testing.T, test func(c *cluster)) {
@@ -33,17 +38,27 @@ func simulate(t *testing.T, test func(c *cluster)) {
 }
 
 func (c *cluster) elect() {
-	task := copies.Task{
+	task := health.Task{
 		Store: c.Store, Now: time.Now, Logger: hclog.NewNullLogger(),
 		Silence: func(string) time.Duration { return 0 },
-		Answers: func(_ context.Context, m *machinepb.Machine) bool {
+		Observe: func(_ context.Context, m *machinepb.Machine, _ bool) (*linkpb.Observation, bool) {
 			c.asked.Add(1)
-			return m.GetName() != "a" || !c.aOff.Load()
+			return c.observation(m.GetName()), m.GetName() != "a" || !c.aOff.Load()
 		},
 	}
+	handovers := leader.Loop{Store: c.Store, Now: time.Now, Logger: hclog.NewNullLogger()}
+
 	var running sync.WaitGroup
 	running.Go(func() { _ = task.Run(c.t.Context(), c.Leader()) })
+	running.Go(func() { _ = handovers.Run(c.t.Context(), c.Leader(), copies.Plan) })
 	c.t.Cleanup(running.Wait)
+}
+
+// observation is nil, as for a machine of release 0.6, unless the test has set one.
+func (c *cluster) observation(machine string) *linkpb.Observation {
+	seen, _ := c.observations.Load(machine)
+	observation, _ := seen.(*linkpb.Observation)
+	return observation
 }
 
 // after lets time pass, and then checks the generation of the volume.
@@ -71,7 +86,7 @@ func TestNoMachineIsAskedWithoutVolumes(t *testing.T) {
 	})
 }
 
-func TestATakeoverBegins7SecondsAfterTheLastSignOfLife(t *testing.T) {
+func TestWithoutWitnessesATakeoverBegins7SecondsAfterTheLastSignOfLife(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.id, _ = rpctest.Copies(c.Fixture)
 		c.elect()
@@ -103,7 +118,7 @@ func TestATakeoverBegins7SecondsAfterTheLastSignOfLife(t *testing.T) {
 	})
 }
 
-func TestAMachineThatIsFrozenFor5SecondsKeepsItsVolumes(t *testing.T) {
+func TestWithoutWitnessesAMachineThatIsFrozenFor5SecondsKeepsItsVolumes(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.id, _ = rpctest.Copies(c.Fixture)
 		c.elect()

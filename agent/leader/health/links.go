@@ -1,0 +1,123 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"waypoint/api/linkpb"
+	"waypoint/api/machinepb"
+)
+
+// fault is what is wrong with the link between two machines.
+type fault struct {
+	cause  machinepb.Impairment_Cause
+	misses uint32
+}
+
+// faults has the links that are in doubt or broken, by the names of both ends, in both orders.
+type faults map[string]map[string]fault
+
+// findFaults believes whichever end complains, since a link needs both directions.
+func findFaults(machines []Machine) faults {
+	all := faults{}
+	for _, m := range machines {
+		all[m.name()] = map[string]fault{}
+	}
+
+	for _, m := range machines {
+		for _, c := range m.Observation.GetContacts() {
+			if c.GetMisses() < doubtfulMisses || c.GetStarting() || all[c.GetMachine()] == nil {
+				continue
+			}
+
+			// The lower causes explain the higher ones.
+			f := fault{cause: causeOf(c), misses: c.GetMisses()}
+			if known, isKnown := all[m.name()][c.GetMachine()]; isKnown {
+				f = fault{cause: min(f.cause, known.cause), misses: max(f.misses, known.misses)}
+			}
+			all[m.name()][c.GetMachine()] = f
+			all[c.GetMachine()][m.name()] = f
+		}
+	}
+	return all
+}
+
+func causeOf(c *linkpb.Contact) machinepb.Impairment_Cause {
+	switch {
+	case c.GetAnswer() == linkpb.Contact_ANSWER_SMALL:
+		return machinepb.Impairment_CAUSE_LARGE_PACKETS
+	case c.GetInMesh():
+		return machinepb.Impairment_CAUSE_MESH
+	}
+	return machinepb.Impairment_CAUSE_LINK
+}
+
+// chooseEnds returns the impairments that leave no faulty link between the other machines, by the names of their
+// machines. It returns none if that takes more than limit machines, because the others are then no better.
+func chooseEnds(machines []Machine, limit int) (ends map[string]*machinepb.Impairment, hasFaults bool) {
+	left := findFaults(machines)
+	ends = map[string]*machinepb.Impairment{}
+	for chosen := 0; ; chosen++ {
+		suspects := slices.DeleteFunc(slices.Clone(machines), func(m Machine) bool { return len(left[m.name()]) == 0 })
+		if len(suspects) == 0 {
+			return ends, chosen > 0
+		}
+		if chosen >= limit {
+			return nil, true
+		}
+
+		end := slices.MinFunc(suspects, left.compare).name()
+		if impairment := impairmentFor(left[end]); impairment != nil {
+			ends[end] = impairment
+		}
+		for peer := range left[end] {
+			delete(left[peer], end)
+		}
+		delete(left, end)
+	}
+}
+
+// compare orders machines by how much better the cluster is off without them.
+func (all faults) compare(a, b Machine) int {
+	isOut := func(m Machine) bool { return m.Emptied || m.Row.GetImpairment() != nil }
+	workA, workB := a.Work(), b.Work()
+	return cmp.Or(
+		cmp.Compare(len(all[b.name()]), len(all[a.name()])),
+		falseFirst(!a.Emptied, !b.Emptied),
+		falseFirst(!isOut(a), !isOut(b)),
+		falseFirst(workA.IsBound, workB.IsBound),
+		// The swarm counts the other end as down anyway, and would need an election.
+		falseFirst(a.Observation.GetLeadsSwarm(), b.Observation.GetLeadsSwarm()),
+		cmp.Compare(workA.Volumes+workA.Primaries, workB.Volumes+workB.Primaries),
+		cmp.Compare(workA.Instances, workB.Instances),
+		falseFirst(a.Leads, b.Leads),
+	)
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// impairmentFor describes the faulty links of one machine, by its peers. It returns nil while they are only in doubt.
+func impairmentFor(links map[string]fault) *machinepb.Impairment {
+	impairment := &machinepb.Impairment{
+		Cause: machinepb.Impairment_CAUSE_MESH, Peers: slices.Sorted(maps.Keys(links)), Urgent: true, Isolates: true,
+	}
+	var misses uint32
+	for _, f := range links {
+		impairment.Cause = min(impairment.GetCause(), f.cause)
+		misses = max(misses, f.misses)
+	}
+
+	if misses < brokenMisses {
+		return nil
+	}
+	return impairment
+}
