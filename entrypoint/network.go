@@ -117,6 +117,7 @@ func (n Network) keepNames(ctx context.Context, up *uplink.Uplink, warn func(str
 			Current: up.NamesCurrent,
 			Known:   hosts.Engine(n.Name),
 			Warn:    warn,
+			Report:  up.ReportLostNames,
 			Own:     own,
 			OwnDone: ownDone,
 		}

@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -35,6 +36,9 @@ const (
 	firstRetry    = 50 * time.Millisecond
 	// warnAfter is how long the platform may take to let this user write the file.
 	warnAfter = 5 * time.Second
+	// A name is reported after reportAfter checks, because the engine may count a container as healthy later than we do.
+	reportAfter = 6
+	maxReported = 8
 )
 
 // unreachable is the address for a name that must lead nowhere, because the file cannot say that a name does not
@@ -49,6 +53,7 @@ type Updater struct {
 	Current func() bool                                // whether the last Names are up to date
 	Known   func(ctx context.Context, app string) bool // whether the engine has an address for an app
 	Warn    func(message string)                       // must not block
+	Report  func(lost []string)                        // gets the names that stay unknown, whenever that list changes
 	Every   time.Duration                              // the time between calls of Known; the default is lookupEvery
 	Own     []string                                   // lines that always hold; see OwnLines
 	OwnDone func()                                     // is called once Own is written or has failed; may be nil
@@ -120,13 +125,22 @@ func (u *Updater) findLost(ctx context.Context, lost chan<- []string) {
 	ticker := time.NewTicker(cmp.Or(u.Every, lookupEvery))
 	defer ticker.Stop()
 	var last []string
+	var misses map[string]int
 	for {
+		names := u.latest.Load().GetNames()
 		var unknown []string
-		for _, name := range u.latest.Load().GetNames() {
+		for _, name := range names {
 			if !u.Known(ctx, name.GetName()) {
 				unknown = append(unknown, name.GetName())
 			}
 		}
+
+		before := lasting(misses)
+		misses = countMisses(misses, names, unknown)
+		if now := lasting(misses); !slices.Equal(now, before) {
+			u.Report(now)
+		}
+
 		if !slices.Equal(unknown, last) {
 			select {
 			case lost <- unknown:
@@ -140,6 +154,23 @@ func (u *Updater) findLost(ctx context.Context, lost chan<- []string) {
 			return
 		}
 	}
+}
+
+// countMisses returns in how many checks in a row the engine has not known each name that should lead somewhere.
+func countMisses(before map[string]int, names []*entrypointpb.Name, unknown []string) map[string]int {
+	misses := map[string]int{}
+	for _, name := range names {
+		if len(name.GetAddresses()) > 0 && slices.Contains(unknown, name.GetName()) {
+			misses[name.GetName()] = before[name.GetName()] + 1
+		}
+	}
+	return misses
+}
+
+// lasting returns the names that are to be reported.
+func lasting(misses map[string]int) []string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(misses)), func(name string) bool { return misses[name] < reportAfter })
+	return names[:min(len(names), maxReported)]
 }
 
 // update writes the lines, and returns how soon it must be called again even if the names do not change. It returns 0

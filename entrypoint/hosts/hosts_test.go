@@ -46,6 +46,8 @@ func TestThereAreLinesOnlyWhileTheEngineIsWrong(t *testing.T) {
 	u, names := newUpdater(t), make(chan *entrypointpb.Names)
 	var lost atomic.Bool
 	u.Names, u.Known = names, func(context.Context, string) bool { return !lost.Load() }
+	var reported atomic.Value
+	u.Report = func(lost []string) { reported.Store(strings.Join(lost, ",")) }
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	running.Go(func() { u.Run(ctx) })
@@ -66,8 +68,10 @@ func TestThereAreLinesOnlyWhileTheEngineIsWrong(t *testing.T) {
 	await("")
 	lost.Store(true)
 	await("10.0.1.5 api,")
+	wait.For(t, time.Minute, "a report of the name api", func() bool { return reported.Load() == "api" })
 	lost.Store(false)
 	await("")
+	wait.For(t, time.Minute, "a report of no name", func() bool { return reported.Load() == "" })
 }
 
 func TestLinesExpireWithoutANode(t *testing.T) {

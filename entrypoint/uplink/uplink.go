@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
 	"waypoint/api/entrypointpb"
 	"waypoint/client"
@@ -168,7 +169,23 @@ func (u *Uplink) Run(ctx context.Context, sessions ExecSessions, tunnels Tunnels
 func (u *Uplink) Report(child *entrypointpb.ChildState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.state.child = child
+	u.setChild(child, u.state.child.GetLostNames())
+}
+
+// ReportLostNames is Report for the names of apps that the container engine has lost.
+func (u *Uplink) ReportLostNames(names []string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.setChild(u.state.child, names)
+}
+
+// setChild leaves its arguments alone, which a stream may be sending. The caller holds mu.
+func (u *Uplink) setChild(child *entrypointpb.ChildState, lostNames []string) {
+	u.state.child = &entrypointpb.ChildState{LostNames: lostNames}
+	if child != nil {
+		u.state.child = proto.CloneOf(child)
+		u.state.child.LostNames = lostNames
+	}
 	u.notify()
 }
 

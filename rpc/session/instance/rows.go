@@ -51,6 +51,7 @@ func setChild(row *deploymentpb.Instance, child *entrypointpb.ChildState, before
 	row.EndedNap = child.GetEndedNap()
 	row.Sleeps = child.GetSleeps()
 	row.Halted = child.GetHalted()
+	row.LostNames = child.GetLostNames()
 }
 
 // updateRow changes the attachment's row, unless a newer stream has replaced the attachment. The
@@ -82,6 +83,7 @@ func (r *Registry) updateRow(a *attachment, change func(*deploymentpb.Instance))
 		EndedNap:      row.GetEndedNap(),
 		Sleeps:        row.GetSleeps(),
 		Halted:        row.GetHalted(),
+		LostNames:     row.GetLostNames(),
 	}
 	cmd := &commandpb.Command{Kind: &commandpb.Command_InstanceUpdate{InstanceUpdate: update}}
 	r.recorder.Add(row.GetId(), cmd, func(err error) { r.recorded(row, err) })
