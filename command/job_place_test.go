@@ -112,27 +112,33 @@ func TestMachineSettings(t *testing.T) {
 	w.Fails(cli.ExitFailure, "need release 0.3", "machine", "settings")
 	w.Cluster.Answer(getMachineSettings, &machinepb.GetSettingsResponse{})
 	w.Prints(`
-Jobs run        where the command is typed, unless it has -remote
-Servers wanted  not set
-Network         the machines' own
-New volumes     plain, on one machine
-Patch window    off
+Jobs run           where the command is typed, unless it has -remote
+Servers wanted     not set
+Network            the machines' own
+New volumes        plain, on one machine
+Patch window       off
+Impaired machines  are drained
 `, "machine", "settings")
 	w.Cluster.Answer(set, &machinepb.SetSettingsResponse{Settings: &machinepb.Settings{
 		Remote: true, Servers: 5, Network: machinepb.Network_NETWORK_MESH, MeshPrefix: "100.97.0.0/24", MeshPort: 9706,
 	}})
 	w.Prints(`
-Jobs run        on the cluster's runners, unless a command has -local
-Servers wanted  5
-Network         WireGuard mesh 100.97.0.0/24, on UDP port 9706
-New volumes     plain, on one machine
-Patch window    off
+Jobs run           on the cluster's runners, unless a command has -local
+Servers wanted     5
+Network            WireGuard mesh 100.97.0.0/24, on UDP port 9706
+New volumes        plain, on one machine
+Patch window       off
+Impaired machines  are drained
 `, "machine", "settings", "-servers=5")
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote != nil || got.GetServers() != 5 {
 		t.Errorf("asked for %v", got)
 	}
 	w.Succeeds("machine", "settings", "-remote=false")
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote == nil || got.GetRemote() {
+		t.Errorf("asked for %v", got)
+	}
+	w.Succeeds("machine", "settings", "-automatic-drains=false")
+	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.AutomaticDrains == nil || got.GetAutomaticDrains() {
 		t.Errorf("asked for %v", got)
 	}
 	w.Fails(cli.ExitUsage, "odd number", "machine", "settings", "-servers=4")

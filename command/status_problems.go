@@ -49,8 +49,7 @@ func showProblems(w io.Writer, status *deploymentpb.StatusResponse) error {
 	}
 	var text strings.Builder
 	for _, p := range status.GetProblems() {
-		isAbsence := p.GetKind() == deploymentpb.CauseMachineOff || p.GetKind() == deploymentpb.CauseMachineDrained
-		if p.GetCause() != "" || isAbsence {
+		if p.GetCause() != "" || deploymentpb.IsCauseKind(p.GetKind()) {
 			continue
 		}
 		fmt.Fprintf(&text, "\n! %s\n", output.Escape(problemLine(p)))

@@ -102,6 +102,8 @@ func hangingLine(text, indent string) string {
 func formatMachineState(status *machinepb.Status) string {
 	drain := status.GetMachine().GetDrain()
 	switch {
+	case status.GetMachine().GetImpairment() != nil:
+		return "impaired"
 	case !status.GetUp():
 		return "down"
 	case drain != nil:
@@ -171,7 +173,9 @@ func attentionLines(now time.Time, status *machinepb.Status) (lines []string) {
 		text := fmt.Sprintf("! %s for %s (%s)", output.Enum(drain.GetPhase(), "PHASE_"),
 			amount.Span(now.Sub(drain.GetPhaseAt().AsTime())), output.Enum(drain.GetReason(), "REASON_"))
 		next := prepare.DescribeDrainProgress(drain)
-		if drain.GetPhase() == machinepb.Drain_PHASE_DRAINED {
+		if drain.IsAutomatic() {
+			next = cmp.Or(next, "it resumes by itself when it has been healthy for a while")
+		} else if drain.GetPhase() == machinepb.Drain_PHASE_DRAINED {
 			next = cmp.Or(next, fmt.Sprintf(`"waypoint machine resume %s" gives it its work back`, machine.GetName()))
 		}
 		lines = append(lines, strings.TrimSuffix(text+": "+next, ": "))

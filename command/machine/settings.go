@@ -14,6 +14,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/command/cli"
 	"waypoint/command/output"
+	"waypoint/errs"
 	"waypoint/internal/cron"
 	"waypoint/machine/admin/procedure"
 )
@@ -32,6 +33,9 @@ func SettingsCommand() *cli.Command {
 	var window string
 	f.String(&window, "patch-window", "", complete.PredictSet("off"),
 		"patch the machines every week at this `time`, such as \"sun 03:00\" (UTC) or \"sun 03:00 Europe/Berlin\", or \"off\"")
+	var automaticDrains bool
+	f.Bool(&automaticDrains, "automatic-drains",
+		"drain a machine that is impaired, and resume it when it is healthy; -automatic-drains=false turns that off")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
@@ -52,6 +56,7 @@ is patched too, with an outage.`,
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5
 			waypoint machine settings -volume-copies=3
+			waypoint machine settings -automatic-drains=false
 			waypoint machine settings -patch-window="sun 03:00"`,
 		Flags: f,
 		Run: func(ctx context.Context, env *cli.Env, _ []string) error {
@@ -68,6 +73,9 @@ is patched too, with an outage.`,
 			}
 			if f.IsSet("remote") {
 				change.Remote = &remote
+			}
+			if f.IsSet("automatic-drains") {
+				change.AutomaticDrains = &automaticDrains
 			}
 			if f.IsSet("patch-window") {
 				start, err := parsePatchWindow(window)
@@ -130,6 +138,9 @@ func applySettings(
 	if change.GetPatchWindow() != "" && reply.GetSettings().GetPatchWindow() == "" {
 		return nil, patchingUnsupported()
 	}
+	if change.AutomaticDrains != nil && change.GetAutomaticDrains() == reply.GetSettings().GetAutomaticDrainsOff() {
+		return nil, errs.New(errs.Unimplemented, `automatic drains need release 0.7 on all servers: run "waypoint machine upgrade"`)
+	}
 	return reply.GetSettings(), nil
 }
 
@@ -150,11 +161,16 @@ func showSettings(w io.Writer, s *machinepb.Settings) error {
 	if s.GetVolumeCopies() > 1 {
 		volumes = fmt.Sprintf("kept on up to %d machines", s.GetVolumeCopies())
 	}
+	impaired := "are drained"
+	if s.GetAutomaticDrainsOff() {
+		impaired = "are only reported"
+	}
 	fields := &output.Fields{}
 	fields.Add("Jobs run", jobs)
 	fields.Add("Servers wanted", servers)
 	fields.Add("Network", network)
 	fields.Add("New volumes", volumes)
 	fields.Add("Patch window", cmp.Or(s.GetPatchWindow(), "off"))
+	fields.Add("Impaired machines", impaired)
 	return fields.Write(w, "")
 }

@@ -64,6 +64,11 @@ func machineExamples() map[problems.Kind]example {
 			w.servers[2].Gossip = "dead"
 			w.cutRunner("c")
 		}},
+		problems.MachineImpaired: {"machine/c/", "Docker does not run on c", func(w *world) {
+			w.machine("c", func(m *machinepb.Machine) {
+				m.Impairment = &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_DOCKER_STOPPED, Since: in(0)}
+			})
+		}},
 		problems.MachineDrained: {"server/drained/c/", "Machine c has been drained", func(w *world) {
 			w.machine("c", func(m *machinepb.Machine) {
 				m.Drain = &machinepb.Drain{Phase: machinepb.Drain_PHASE_DRAINED, Reason: machinepb.Drain_REASON_MANUAL, PhaseAt: in(0)}
@@ -215,6 +220,9 @@ func projectExamples() map[problems.Kind]example {
 		problems.AppDegraded: {"app/shop/web/default/degraded/", "lacks an instance", func(w *world) { w.exit("web1") }},
 		problems.AppRestarting: {"app/shop/web/default/restarts/", "restarts again and again", func(w *world) {
 			w.exit("old1", "old2", "old3", "old4")
+		}},
+		problems.NameLost: {"app/shop/web/default/name/", "Docker has lost the name of shop/web", func(w *world) {
+			edit(w, w.Store.Read().Instance("web1"), func(i *deploymentpb.Instance) { i.LostNames = []string{"gone", "web"} })
 		}},
 		problems.SiteFailing:   {siteKey, "shop/web fails its visitors", (*world).failVisitors},
 		problems.WorkspaceHeld: {"app/shop//default/held/", "shop is paused for an update", func(w *world) { w.hold(0) }},

@@ -262,6 +262,31 @@ func TestTheStatusShowsRestartsWithoutATarget(t *testing.T) {
 	w.login(w.User).sees(nil, examples()[problems.AppRestarting].key)
 }
 
+func TestFailoversAreNoRestartsOfAnApp(t *testing.T) {
+	w := newWorld(t)
+	restarting := examples()[problems.AppRestarting]
+	restarting.raise(w)
+	w.login(w.User).sees(nil, restarting.key)
+
+	w.machine("a", func(m *machinepb.Machine) { m.RecoveredAt = in(0) })
+	w.login(w.User).sees(nil)
+}
+
+func TestAFailedJobOfTheClusterLeavesTheStatusWhenItsMachineIsBack(t *testing.T) {
+	w := newWorld(t)
+	work := &jobpb.MachineWork{Host: "c", Action: jobpb.MachineWork_ACTION_DRAIN}
+	put(w, &jobpb.Job{
+		Id: "1", State: jobpb.State_STATE_FAILED, Error: "the swarm has no leader", CreatedAt: in(-time.Minute), EndedAt: in(0),
+		Spec: &jobpb.Spec{Operation: jobpb.Operation_OPERATION_MACHINE, Machine: work},
+	})
+	if status := w.login(w.User).status(); !strings.Contains(status, "the swarm has no leader") {
+		t.Errorf("the status lacks the failed job:\n%s", status)
+	}
+
+	w.machine("c", func(m *machinepb.Machine) { m.RecoveredAt = in(0) })
+	w.login(w.User).sees(nil)
+}
+
 func TestAMachineServiceThatNoServerHearsIsAProblem(t *testing.T) {
 	w := newWorld(t)
 	w.vitals["id-a"].Vitals.SilentMachines = []string{"b", "c"}

@@ -1,5 +1,5 @@
-// Package cause turns symptoms into causes: it finds the machines that are off or drained, and says what has moved,
-// what waits and what to do. A cause claims only what it explains in full, so that it never hides another problem.
+// Package cause turns symptoms into causes: it finds the machines that are off, impaired or drained, and says what has
+// moved, what waits and what to do. A cause claims only what it explains in full, so that it never hides another problem.
 //
 // It must not know the state or the caller: its results are pure functions of a description of the cluster.
 package cause
@@ -28,8 +28,9 @@ const (
 	stallTime = 30 * time.Minute
 )
 
-// absence is a machine that is off or drained.
+// absence is a machine that is off, impaired or drained.
 type absence struct {
+	// off is also true for a machine that is too impaired to serve.
 	off bool
 	// earliest is the time from which changes count as consequences.
 	earliest time.Time
@@ -41,12 +42,12 @@ type absences map[string]*absence
 
 func (all absences) isOff(machine string) bool { return all[machine] != nil && all[machine].off }
 
-// Find returns a cause for each machine that is off or drained, in the order of the cluster's machines.
+// Find returns a cause for each machine that is off, impaired or drained, in the order of the cluster's machines.
 func Find(c *inventory.Cluster) (causes []*deploymentpb.Cause) {
 	all := absences{}
 	for _, m := range c.Machines {
 		off := isOff(c, m)
-		if off || m.Row.GetDrain() != nil {
+		if off || m.Row.GetDrain() != nil || m.Impaired() {
 			all[m.Name] = newAbsence(m, off, c.Now)
 			causes = append(causes, all[m.Name].cause)
 		}
@@ -116,11 +117,18 @@ func runsSomething(c *inventory.Cluster, machine string) bool {
 
 func newAbsence(m *inventory.Machine, off bool, now time.Time) *absence {
 	a := &absence{off: off}
-	if off {
+	switch {
+	case m.Impaired():
+		a.cause = describeImpairment(m)
+		a.off = !m.Up() || m.Row.GetImpairment().GetUrgent()
+	case off:
 		a.cause = describeOff(m, now)
-	} else {
+	case m.Row.GetDrain().IsAutomatic():
+		a.cause = describeProbation(m, now)
+	default:
 		a.cause = describeDrain(m, now)
 	}
+
 	a.cause.Machine = m.Name
 	if m.Server != nil {
 		a.cause.Server = m.Server.Name
@@ -128,6 +136,9 @@ func newAbsence(m *inventory.Machine, off bool, now time.Time) *absence {
 	a.earliest = a.cause.GetSince().AsTime().Add(-noticeTime)
 	if drain := m.Row.GetDrain(); drain != nil {
 		a.earliest = drain.GetStartedAt().AsTime()
+		if drain.GetReason() == machinepb.Drain_REASON_IMPAIRED {
+			a.earliest = a.earliest.Add(-noticeTime) // The fault came first.
+		}
 	}
 	return a
 }
@@ -148,7 +159,7 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 		cause.Planned = true
 		cause.Remedy = fmt.Sprintf(`It was drained. Switch it on, and run "waypoint machine resume %s".`, m.Name)
 		cause.Advice = adviseResuming("It was drained. Switch it on, and then resume it.")
-	case m.Drained() && now.Sub(since) < rebootTime:
+	case m.Drained() && now.Sub(since) < rebootTime && !m.Row.GetDrain().IsAutomatic():
 		cause.Planned = true
 		cause.Remedy = "Wait if it is restarting, and otherwise switch it on. It gets its work back automatically."
 	case wasShortOfMemory(m.Row, now):

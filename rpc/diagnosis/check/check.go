@@ -41,6 +41,7 @@ const (
 	NoOutsideBackup  = "no-outside-backup"
 	BackupProblem    = "backup-problem"
 	AlreadyDown      = "already-down"
+	Impaired         = "impaired"
 	NotChecked       = "not-checked"
 )
 
@@ -55,6 +56,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 		k.byName[m.Name] = check
 		k.result.Machines = append(k.result.Machines, check)
 	}
+	checkImpairments(k)
 	k.checkServers()
 	k.checkManagers()
 	k.checkRunners()
@@ -86,6 +88,15 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	k.dropDisposable()
 	Conclude(k.result)
 	return k.result
+}
+
+// checkImpairments keeps the verdict from being good while a machine is impaired, also if that is only a worker.
+func checkImpairments(k *checker) {
+	for _, m := range k.where((*inventory.Machine).Impaired) {
+		f := outage(Impaired, nil, "machine "+m.Name+" is impaired", `"waypoint status" says why`)
+		f.BlocksDrain = false
+		k.addGeneral(f)
+	}
 }
 
 // checkUnattended notes what keeps the cluster from being left alone.
@@ -164,8 +175,11 @@ func Conclude(result *machinepb.CheckResponse) {
 	result.Findings = gravestFirst(result.GetFindings())
 	var harms []string
 	isDown := func(f *machinepb.Finding) bool { return f.GetKind() == AlreadyDown }
+	isImpaired := func(f *machinepb.Finding) bool { return f.GetKind() == Impaired }
 	if len(stops) > 0 {
 		harms = append(harms, "something stops without "+enumerate(stops, "or"))
+	} else if slices.ContainsFunc(result.GetFindings(), isImpaired) {
+		harms = append(harms, "a machine is impaired already")
 	} else if slices.ContainsFunc(result.GetFindings(), isDown) {
 		harms = append(harms, "an app is down already")
 	} else if hasOutage(result.GetFindings()) {

@@ -19,11 +19,13 @@ func (k *checker) where(condition func(*inventory.Machine) bool) []*inventory.Ma
 
 // serverAvailable reports whether the others can count on a machine's server.
 func serverAvailable(m *inventory.Machine) bool {
-	return m.ServerResponds() && !m.Server.Health.GetBehind() && !m.Server.Drained && !m.Drained()
+	return m.ServerResponds() && !m.Server.Health.GetBehind() && !m.Server.Drained && isInService(m)
 }
 
 // runnerAvailable reports whether the others can count on a machine's runner and its Docker engine.
-func runnerAvailable(m *inventory.Machine) bool { return m.RunnerConnected() && !m.Drained() }
+func runnerAvailable(m *inventory.Machine) bool { return m.RunnerConnected() && isInService(m) }
+
+func isInService(m *inventory.Machine) bool { return !m.Drained() && !m.Impaired() }
 
 // group is the machines that share a role, such as the voting servers.
 type group struct {

@@ -65,7 +65,11 @@ func gatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *g
 		obstacles: map[string]string{},
 	}
 	for _, row := range tx.Machines() {
-		g.add(row.GetName()).Row = row
+		m := g.add(row.GetName())
+		m.Row = row
+		if m.Impaired() {
+			m.DrainObstacle = tx.AutomaticDrainObstacle(row)
+		}
 	}
 	for _, member := range servers {
 		g.addServer(member, servers)

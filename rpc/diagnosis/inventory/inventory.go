@@ -90,6 +90,8 @@ type Machine struct {
 	Server *Server            // nil if the machine has none
 	Runner *Runner            // nil if none is known
 	Labels map[string]string
+	// DrainObstacle says why an impaired machine is not drained automatically. It may be empty.
+	DrainObstacle string
 }
 
 // Server is the server of a machine.
@@ -133,6 +135,9 @@ func (m *Machine) LostAt() time.Time {
 // Up reports whether the machine is connected, unless the leader has marked it as down. The leader notices a power
 // loss long before the connections end, and takeovers go by its mark.
 func (m *Machine) Up() bool { return m.Connected() && m.Row.GetDownSince() == nil }
+
+// Impaired reports whether the leader has found that a part of the machine fails.
+func (m *Machine) Impaired() bool { return m.Row.GetImpairment() != nil }
 
 // Connected reports whether the machine's server responds or its runner is connected.
 func (m *Machine) Connected() bool { return m.ServerResponds() || m.RunnerConnected() }

@@ -14,21 +14,23 @@ import (
 
 // The kinds of problems that a deploymentpb.Cause describes.
 const (
-	MachineOff     Kind = deploymentpb.CauseMachineOff
-	MachineDrained Kind = deploymentpb.CauseMachineDrained
+	MachineOff      Kind = deploymentpb.CauseMachineOff
+	MachineImpaired Kind = deploymentpb.CauseMachineImpaired
+	MachineDrained  Kind = deploymentpb.CauseMachineDrained
 )
 
 // consequencesShown is how many of the things that have moved, or that wait, a problem names.
 const consequencesShown = 4
 
+// offKey is also for a machine that is impaired, which may become one that is off.
 func offKey(machine string) string { return keyOf(notifypb.TypeMachine, machine) }
 
 // drainedKey lacks the type "machine", by which targets know that a machine is off.
 func drainedKey(machine string) string { return keyOf(notifypb.TypeServer, "drained", machine) }
 
-// checkAbsences finds the machines that are off or drained.
+// checkAbsences finds the machines that are off, impaired or drained.
 func (s *scan) checkAbsences() {
-	mayBeAbsent := func(m *inventory.Machine) bool { return !m.Up() || m.Row.GetDrain() != nil }
+	mayBeAbsent := func(m *inventory.Machine) bool { return !m.Up() || m.Impaired() || m.Row.GetDrain() != nil }
 	if slices.ContainsFunc(s.cluster.Machines, mayBeAbsent) && !inventory.ByHandOnOneMachine(s.State) {
 		s.Causes = cause.Find(inventory.Gather(s.State, s.Servers, s.Now))
 	}
@@ -45,7 +47,11 @@ func (s *scan) checkAbsences() {
 			Hold:    Grace,
 		}
 		if given := c.GetAdvice(); given != nil {
-			p.advice = advise(given.GetActions()...).withNote(given.GetNote()).withCommand("", given.GetCommand())
+			p.advice = advise(given.GetActions()...).withNote(given.GetNote()).
+				withCommand(given.GetMachine(), given.GetCommand())
+		}
+		if p.Kind == MachineImpaired {
+			p.Severity = failure
 		}
 		if c.Down() {
 			p.Severity = outage
@@ -77,7 +83,7 @@ func (s *scan) checkReturn(key string) {
 	}
 }
 
-// absence returns the key of the problem that a host's machine is off or drained, or "".
+// absence returns the key of the problem that a host's machine is off, impaired or drained, or "".
 func (s *scan) absence(host string) string {
 	for _, c := range s.Causes {
 		if name := c.GetMachine(); name == s.cluster.NameOf(host) {

@@ -80,6 +80,7 @@ func (s *scan) checkApps() {
 		isReleased := s.State.ServingDeployment(ref) != nil
 		s.checkMaintenance(ref)
 		s.checkInstances(d, instances, isReleased)
+		s.checkLostNames(instances)
 		if isReleased && d.GetEntrypoint() && d.GetInstances() > 0 && !d.IsGivenUp() {
 			s.checkRestarts(d, instances)
 		}

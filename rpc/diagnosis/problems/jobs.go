@@ -10,6 +10,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/notifypb"
 	"waypoint/api/projectpb"
+	"waypoint/api/runnerpb"
 	"waypoint/fsm/state"
 	"waypoint/internal/shorten"
 )
@@ -59,12 +60,31 @@ func (s *scan) checkJobs() {
 				destroysAll := app == "" && next.GetSpec().GetOperation() == jobpb.Operation_OPERATION_DESTROY
 				return app == spec.GetApp() || destroysAll || Covers(next, ref.GetApp())
 			})
-			if !isOutdated && s.selects(ref) && (ref == nil || Exists(s.State, ref)) {
+			if !isOutdated && !s.isMadeGood(job) && s.selects(ref) && (ref == nil || Exists(s.State, ref)) {
+				p.Cause = s.absence(hostConcerned(s.State, job))
 				s.add(p)
 			}
 		}
 		newer[workspace] = append(newer[workspace], job)
 	}
+}
+
+// hostConcerned returns the host that a job of the cluster looks after by itself. It is "" for any other job.
+func hostConcerned(tx *state.Tx, job *jobpb.Job) string {
+	spec := job.GetSpec()
+	if spec.GetOperation() == jobpb.Operation_OPERATION_SWARM && spec.GetLostMachine() == "" {
+		return tx.Runner(job.GetRunnerId()).GetHost()
+	}
+	return spec.GetMachine().GetHost()
+}
+
+// isMadeGood reports whether a job has failed while its machine did, and that machine is in service again.
+func (s *scan) isMadeGood(job *jobpb.Job) bool {
+	m := s.cluster.MachineOf(hostConcerned(s.State, job))
+	if m == nil || m.Row.GetDrain() != nil || m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_NONE {
+		return false
+	}
+	return m.Row.GetRecoveredAt().AsTime().After(job.GetCreatedAt().AsTime())
 }
 
 // OfFailedJob describes a failed job. The problem raises no alert by lasting, because targets hear of every failed

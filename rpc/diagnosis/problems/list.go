@@ -57,7 +57,8 @@ func (r *Report) List(tx *state.Tx, token *authpb.Token) (list []*deploymentpb.P
 
 // hasOwnRemedy reports whether a problem is shown beside its cause: it says how to get data back without a machine.
 func (r *Report) hasOwnRemedy(p *Problem) bool {
-	return p.Kind == VolumeStopped && r.byKey[p.Cause].Kind == MachineOff
+	cause := r.byKey[p.Cause].Kind
+	return p.Kind == VolumeStopped && (cause == MachineOff || cause == MachineImpaired)
 }
 
 func (p *Problem) isVisible(tx *state.Tx, token *authpb.Token) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -45,7 +46,7 @@ func (s *scan) checkRestarts(d *deploymentpb.Deployment, instances []*deployment
 			detail = fmt.Sprintf("an instance has started the app %d times; it last exited with code %d",
 				i.GetChildStarts(), i.GetLastExitCode())
 		}
-		if s.endedUnasked(i) {
+		if s.endedUnasked(i) && !s.endedWithMachine(i) {
 			ended++
 			recent = append(recent, i.GetChangedAt().AsTime())
 		}
@@ -94,4 +95,16 @@ func (s *scan) endedUnasked(i *deploymentpb.Instance) bool {
 		return false
 	}
 	return i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_EXITED || away > Grace
+}
+
+// endedWithMachine reports whether a failure of an instance's machine explains its end. The swarm stops the last of
+// those instances only when it has the machine back.
+func (s *scan) endedWithMachine(i *deploymentpb.Instance) bool {
+	const swarmReturnTime = time.Minute
+	name, _, _ := strings.Cut(i.GetMachine(), ".") // Docker may report it with a domain.
+	m := s.State.Machine(name)
+	if m.GetDownSince() != nil || m.GetImpairment() != nil {
+		return true
+	}
+	return i.GetChangedAt().AsTime().Before(m.GetRecoveredAt().AsTime().Add(swarmReturnTime))
 }
