@@ -217,7 +217,7 @@ test-operator: prepare-hosts ## as root, for 30 minutes: random commands and fau
 	$(exclusive) go test -vet=off -count=1 -v -timeout=0 -tags=hosts -run='^TestRandomOperator$$' ./test/hosts
 
 .PHONY: test-kernel
-test-kernel: testall ## as root: test stores and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
+test-kernel: testall ## as root: test stores, the mesh and "machine init" on Debian's kernels 6.1 and 6.12 under QEMU (KERNEL=6.1, RUN=MariaDB: only some)
 	@exec $(testall) -fresh -suites="kernel-$${KERNEL:-6.1,kernel-6.12}" -run="$${RUN:-}"
 
 .PHONY: test-arm64
@@ -346,6 +346,13 @@ bench-update: setup-bench prepare-hosts build
 .PHONY: bench-push
 bench-push: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfAPush$$' ./test/hosts -bars
+
+# It takes an hour. VICTIMS is data, raft, swarm or all, and RUN selects faults, as in RUN=Docker.
+.PHONY: bench-faults
+bench-faults: export FAULTS_SEED := $(SEED)
+bench-faults: prepare-hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=6h -tags=hosts -run="^TestPartialFaults$$/$${RUN:-}" ./test/hosts \
+		-bars -victims="$${VICTIMS:-}"
 
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts

@@ -24,6 +24,13 @@
 //
 //	FAULTS_SEED=4711 make test-machines RUN=TestVolumeFaults/leader_killed
 //
+// # Machines that fail in part
+//
+// TestPartialFaults breaks one machine of a cluster in many ways, one after the other, and prints a table of the outages.
+// This repeats the faults of Docker, with the swarm's leader as the victim:
+//
+//	make bench-faults RUN=Docker VICTIMS=swarm
+//
 // # A random operator
 //
 // "make test-operator" lets two commands and one fault overlap while visitors write. It takes SEED and DURATION. The

@@ -22,9 +22,9 @@ var bars = flag.Bool("bars", false, "fail if a figure misses its bar, which need
 const (
 	deploymentBar = 3 * time.Second
 	moveBar       = 5 * time.Second
-	takeoverBar   = 12 * time.Second
+	takeoverBar   = 8 * time.Second
 	// electionBar is for the loss of the swarm's leader. Nothing starts until the swarm has a new one.
-	electionBar = 25 * time.Second
+	electionBar = 14 * time.Second
 	// holdBar is for a whole site, during an atomic update or a restore.
 	holdBar = 15 * time.Second
 	// rehearsedHoldBar is for a rehearsed update of apps with checks.
@@ -158,7 +158,7 @@ func frozenWriterKeepsItsVolume(l *Lab) {
 		before := awaitVolumes(l, "timed", isWhole)
 		app := notesAt(l, "timed", urlOf("timed"))
 		verify := visitAll(l, app)
-		l.do("freeze", writer, "5")
+		l.do("freeze", writer, "2")
 		must.NoError(l.t, harness.Pause(l.t.Context(), 5*time.Second)) // A takeover would have begun by then.
 		verify()
 		l.t.Logf("writes have paused for %s", app.longestPause())

@@ -35,10 +35,13 @@ func deployShopOfThePage(l *Lab) {
 func serviceIsStopped(l *Lab) {
 	t, o := l.t, newOutage(l)
 	o.write("before-stop")
+	// The page is for a cluster in which no other machine takes over.
+	l.Waypoint("machine", "settings", "-automatic-drains=false")
+	defer l.Waypoint("machine", "settings", "-automatic-drains")
 	o.writer.Run("systemctl stop waypoint-machine")
 	o.follow(t, "The outcome of a request is unknown", nil)
 	l.Until(2*time.Minute, func() error {
-		return l.wantOutput("Machine "+o.writer.Name+" .*its machine service is not connected", "status", "-project=shop")
+		return l.wantOutput("The machine service does not answer on "+o.writer.Name, "status", "-project=shop")
 	})
 	o.follow(t, "The machine service is stopped", nil)
 	o.write("after-stop")
