@@ -460,7 +460,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, cfg 
 			Requests:        a.edge,
 			Outputs:         a.runners,
 			Local:           local,
-			Health:          c.Membership.Health.AsLeader,
+			Health:          c.Membership.Health.Answer,
 			GossipKey:       c.Membership.GossipKeys.Current,
 			RootKeys:        c.RootKeys.Answer,
 			ProbeURL:        probe.URL,

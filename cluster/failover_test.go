@@ -375,3 +375,21 @@ func TestANodeStopsWhileItsPeersAreOff(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestALeaderThatCannotBeDialedHandsOver(t *testing.T) {
+	t.Parallel()
+	nw := newNetwork()
+	all := threeWith(t, nw.attach)
+	for _, m := range all {
+		nw.name(m)
+	}
+	former, followers := leader(t, all)
+
+	nw.closePort(former.cfg.Name)
+	wait.For(t, time.Minute, "a leader among the others", func() bool {
+		return followers[0].Consensus.Leading() != nil || followers[1].Consensus.Leading() != nil
+	})
+	for i, m := range followers {
+		m.apply(fmt.Sprint("project-", i))
+	}
+}

@@ -362,6 +362,11 @@ func (s nodeService) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*
 	return resp, nil
 }
 
+func (s nodeService) Health(ctx context.Context, _ *nodepb.HealthRequest) (*nodepb.HealthResponse, error) {
+	view, err := s.c.Membership.Health.Answer(s.caller(ctx))
+	return view, errs.ToStatus(err)
+}
+
 func (s nodeService) RootKeys(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error) {
 	resp, err := s.c.RootKeys.Answer(ctx, req)
 	return resp, errs.ToStatus(err)

@@ -12,6 +12,7 @@ import (
 type network struct {
 	mu    sync.Mutex
 	cut   map[string]bool // by name of the node
+	deaf  string          // the name of a node that can dial, but cannot be dialed
 	names map[string]string
 	conns map[*link]bool
 }
@@ -38,7 +39,7 @@ func (n *network) attach(cfg *Config) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		l := &link{Conn: conn, from: from, to: addr, net: n}
-		if n.cut[l.from] || n.cut[n.names[l.to]] {
+		if n.cut[l.from] || n.cut[n.names[l.to]] || (n.deaf != "" && n.names[l.to] == n.deaf) {
 			return nil, errors.Join(errors.New("no route to host"), conn.Close())
 		}
 		n.conns[l] = true
@@ -58,6 +59,18 @@ func (n *network) isolate(name string) {
 	n.cut[name] = true
 	for l := range n.conns {
 		if l.from == name || n.names[l.to] == name {
+			l.Conn.Close()
+		}
+	}
+}
+
+// closePort keeps the other nodes from dialing one.
+func (n *network) closePort(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.deaf = name
+	for l := range n.conns {
+		if n.names[l.to] == name {
 			l.Conn.Close()
 		}
 	}

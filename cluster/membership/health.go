@@ -26,6 +26,7 @@ type Health struct {
 	mu        sync.Mutex
 	term      *consensus.LeaderTerm  // in which this node has last led
 	followers map[string]*follower   // in that term
+	unasked   map[string]int         // for how many looks of the leader each follower has asked nothing
 	leaderID  string                 // who has answered last
 	answer    *nodepb.HealthResponse // nil if the leader has not answered
 }

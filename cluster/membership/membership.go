@@ -93,6 +93,9 @@ func New(cfg Config) *Membership {
 	cfg.Consensus.WhileLeader("drain", func(ctx context.Context, _ *consensus.LeaderTerm) error {
 		return m.Leadership.leaveWhileDrained(ctx)
 	})
+	cfg.Consensus.WhileLeader("reach", func(ctx context.Context, _ *consensus.LeaderTerm) error {
+		return health.leaveWhileUnreached(ctx)
+	})
 	return m
 }
 

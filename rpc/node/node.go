@@ -124,8 +124,8 @@ type Config struct {
 	Tunnels    Tunnels
 	Edge       Edge
 	Requests   Requests
-	Health     func() (*nodepb.HealthResponse, error) // fails with KIND_UNAVAILABLE on a follower
-	GossipKey  func() []byte                          // returns nil if this node's key may be out of date
+	Health     func(askerID string) (*nodepb.HealthResponse, error) // fails with KIND_UNAVAILABLE on a follower
+	GossipKey  func() []byte                                        // returns nil if this node's key may be out of date
 	RootKeys   func(ctx context.Context, req *nodepb.RootKeysRequest) (*nodepb.RootKeysResponse, error)
 	ProbeURL   func(ctx context.Context, node *clusterpb.Node) error // connects to a node's URL service
 	// Confirm asks the writer of a volume itself, and returns the pending ticket.
@@ -194,8 +194,8 @@ func (s *Service) Confirm(ctx context.Context, req *nodepb.ConfirmRequest) (*nod
 }
 
 // Health answers as the leader with its view of the servers.
-func (s *Service) Health(context.Context, *nodepb.HealthRequest) (*nodepb.HealthResponse, error) {
-	return s.cfg.Health()
+func (s *Service) Health(ctx context.Context, _ *nodepb.HealthRequest) (*nodepb.HealthResponse, error) {
+	return s.cfg.Health(call.From(ctx).NodeID)
 }
 
 // RootKeys lists and changes the root keyrings.
