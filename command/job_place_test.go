@@ -137,7 +137,7 @@ Impaired machines  are drained
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote == nil || got.GetRemote() {
 		t.Errorf("asked for %v", got)
 	}
-	w.Succeeds("machine", "settings", "-automatic-drains=false")
+	w.Fails(cli.ExitFailure, "need release 0.7", "machine", "settings", "-automatic-drains=false")
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.AutomaticDrains == nil || got.GetAutomaticDrains() {
 		t.Errorf("asked for %v", got)
 	}

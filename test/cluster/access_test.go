@@ -300,6 +300,7 @@ var admitted = map[string]string{
 	"waypoint.node.NodeService/ReadIndex":      "node",
 	"waypoint.node.NodeService/Health":         "node",
 	"waypoint.node.NodeService/Confirm":        "node",
+	"waypoint.node.NodeService/ConfirmWrites":  "node",
 	"waypoint.node.NodeService/RootKeys":       "node",
 	"waypoint.node.NodeService/RemoveNode":     "node",
 	"waypoint.node.NodeService/TransferLeader": "node",
