@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/protocol"
 	"waypoint/test/faults/network"
 	"waypoint/test/harness"
 	"waypoint/test/must"
@@ -130,6 +131,34 @@ func TestNamesFollowTheMachines(t *testing.T) {
 	}
 	must.NoError(t, s.Cluster.Nodes[1].Restart(t.Context()))
 	s.leadsTo(s.Servers[0], 0, 1, 2)
+}
+
+func TestAServerThatIsCutOffLosesAtTheResolverAndStillWorksAlone(t *testing.T) {
+	s := start(t)
+	must.NoError(t, s.Publish(t.Context(), s.Delegation(), nil))
+	s.leadsTo(s.resolver, 0, 1, 2)
+
+	t.Log("The resolver still reaches the server that the others do not.")
+	defer s.leadsTo(s.resolver, 0, 1, 2) // The cleanup needs a quorum.
+	defer s.Network.Disturb(network.Effect{Cut: true}, network.Both(s.Servers[:1], s.Servers[1:])...)()
+	s.leadsTo(s.resolver, 1, 2)
+	for end := time.Now().Add(2 * protocol.AddressTTL); time.Now().Before(end); {
+		if out := s.run("dig", "+short", web); out == "" || strings.Contains(out, s.Servers[0].Addr()) {
+			t.Fatalf("the resolver answers %q, want only the other servers", out)
+		}
+		must.NoError(t, harness.Pause(t.Context(), time.Second/2))
+	}
+
+	t.Log("It is the last one alive.")
+	defer s.Cut(1)()
+	defer s.Cut(2)()
+	must.NoError(t, harness.Until(t.Context(), time.Minute, func() error {
+		out, err := s.Run(t.Context(), "dig", "+short", web)
+		if err != nil || !strings.Contains(out, s.Servers[0].Addr()) {
+			return fmt.Errorf("the resolver answers %q (%v), want the last server", out, err)
+		}
+		return nil
+	}))
 }
 
 func TestCheckLeadsAnOperatorToTheRightRecords(t *testing.T) {

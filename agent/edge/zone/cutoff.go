@@ -15,15 +15,19 @@ import (
 // A node without a leader cannot tell whether it is cut off from the others, or the last one alive. So it answers only
 // a question that is repeated. A resolver asks another name server first, and only comes back if there is none.
 
-// repeatWindow is how long a question counts as asked. It ends before the answer of another server has expired, which
-// makes the resolver ask anew.
-const repeatWindow = protocol.AddressTTL - time.Second
+const (
+	// headStart is how long the other name servers get. A resolver may try the same one twice before it asks them.
+	headStart = 500 * time.Millisecond
+	// repeatWindow is how long a question counts as asked. It ends before the answer of another server has expired, which
+	// makes the resolver ask anew.
+	repeatWindow = protocol.AddressTTL - time.Second
+)
 
 // questions remembers who has asked what. Its size is fixed, since anybody can forge endless questions: those with the
 // same hash share a slot, and are answered.
 type questions struct {
-	mu      sync.Mutex
-	askedAt [4096]time.Time
+	mu    sync.Mutex
+	asked [4096]struct{ firstAt, lastAt time.Time }
 }
 
 type question struct {
@@ -52,8 +56,10 @@ func (q *questions) note(hash uint64, now time.Time) (isRepeated bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	slot := &q.askedAt[hash%uint64(len(q.askedAt))]
-	isRepeated = now.Sub(*slot) < repeatWindow
-	*slot = now
-	return isRepeated
+	slot := &q.asked[hash%uint64(len(q.asked))]
+	if now.Sub(slot.lastAt) >= repeatWindow {
+		slot.firstAt = now
+	}
+	slot.lastAt = now
+	return now.Sub(slot.firstAt) >= headStart
 }

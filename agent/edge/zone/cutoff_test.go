@@ -26,6 +26,8 @@ func TestANodeThatIsCutOffAnswersOnlyARepeatedQuestion(t *testing.T) {
 	want("a question to a node with a leader", resolver, "web.apps.test.", true)
 	isCutOff = true
 	want("a first question", resolver, "web.apps.test.", false)
+	want("its repetition at once", resolver, "web.apps.test.", false)
+	now = now.Add(headStart)
 	want("its repetition from a neighbor", &net.UDPAddr{IP: net.ParseIP("198.51.100.2")}, "wEb.apps.test.", true)
 	want("a question over TCP", &net.TCPAddr{IP: net.ParseIP("203.0.113.1")}, "web.apps.test.", true)
 	now = now.Add(protocol.AddressTTL)
