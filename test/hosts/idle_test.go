@@ -1,0 +1,70 @@
+//go:build hosts
+
+package hosts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"waypoint/test/harness"
+	"waypoint/test/must"
+	"waypoint/version"
+)
+
+// printCosts prints a line for each program of a machine: its CPU time in ticks of 10 ms, and the bytes it has written.
+const printCosts = `for unit in server machine runner; do
+		pid=$(systemctl show --value --property=MainPID waypoint-$unit)
+		echo $(awk '{ print $14 + $15 }' /proc/$pid/stat) $(awk '$1 == "write_bytes:" { print $2 }' /proc/$pid/io)
+	done`
+
+// cost is what the programs of all machines have used.
+type cost struct {
+	ticks   [3]float64 // of the servers, the machine services and the runners
+	written float64
+}
+
+func (c cost) allTicks() float64 { return c.ticks[0] + c.ticks[1] + c.ticks[2] }
+
+// TestIdleMachinesCostNoMoreThanWithThePreviousRelease measures the same cluster before and after its upgrade.
+func TestIdleMachinesCostNoMoreThanWithThePreviousRelease(t *testing.T) {
+	previous := version.Build().GetPrevious()
+	l := Start(t, Ready)
+	l.Use(Released(t, previous))
+	l.Init()
+	deployNotes(l, "notes", "", "")
+	before := idleCost(l)
+	upgradeFrom(l, previous)
+	after := idleCost(l)
+
+	t.Logf("in a minute, release %s: %+v, and this build: %+v", previous, before, after)
+	const noise = 1.1
+	if *bars && (after.allTicks() > noise*before.allTicks() || after.written > noise*before.written) {
+		t.Errorf("this build takes %.2f times the CPU and %.2f times the writes, want at most as much",
+			after.allTicks()/before.allTicks(), after.written/before.written)
+	}
+}
+
+// idleCost returns the cost of one minute.
+func idleCost(l *Lab) (used cost) {
+	const settling = 30 * time.Second
+	add := func(sign float64) {
+		for _, m := range l.Machines {
+			lines := strings.NewReader(m.Run(printCosts))
+			for i := range used.ticks {
+				var ticks, written float64
+				_, err := fmt.Fscan(lines, &ticks, &written)
+				must.NoError(l.t, err)
+				used.ticks[i] += sign * ticks
+				used.written += sign * written
+			}
+		}
+	}
+
+	must.NoError(l.t, harness.Pause(l.t.Context(), settling))
+	add(-1)
+	must.NoError(l.t, harness.Pause(l.t.Context(), time.Minute))
+	add(1)
+	return used
+}
