@@ -130,22 +130,22 @@ func (t Task) Check(ctx context.Context, term leader.Term, known Signs) bool {
 	return true
 }
 
-// step records the verdicts, or else acts on the recorded ones. It reports whether it has changed the state.
+// step records the conditions, or else acts on the recorded ones. It reports whether it has changed the state.
 func (t Task) step(ctx context.Context, term leader.Term, known Signs) (changed bool) {
 	tx := t.Store.Read()
 	now := t.Now()
-	verdicts := Judge(t.describe(tx, known, now))
+	conditions := Judge(t.describe(tx, known, now))
 	for _, m := range tx.Machines() {
-		if s := known[m.GetTokenId()]; s != nil && verdicts[m.GetName()].IsEvident {
+		if s := known[m.GetTokenId()]; s != nil && conditions[m.GetName()].IsEvident {
 			s.impairedAt = now
 		}
 	}
 
-	if isNews(tx.Machines(), verdicts) {
-		if t.hasHandedOver(tx, verdicts) {
+	if isNews(tx.Machines(), conditions) {
+		if t.hasHandedOver(tx, conditions) {
 			return false
 		}
-		return t.apply(ctx, term, record(tx.Machines(), verdicts))
+		return t.apply(ctx, term, record(tx.Machines(), conditions))
 	}
 
 	for _, kind := range Plan(tx, now) {
@@ -155,11 +155,11 @@ func (t Task) step(ctx context.Context, term leader.Term, known Signs) (changed 
 }
 
 // hasHandedOver passes the leadership on if this server's machine is about to be drained for a broken link. The next
-// leader reaches all other servers, and comes to the same verdict.
-func (t Task) hasHandedOver(tx *state.Tx, verdicts map[string]Verdict) bool {
+// leader reaches all other servers, and finds the same.
+func (t Task) hasHandedOver(tx *state.Tx, conditions map[string]Condition) bool {
 	isNewlyImpaired := func(m *machinepb.Machine) bool {
 		isOwn := m.GetServer() == t.Server && m.GetImpairment() == nil
-		return isOwn && verdicts[m.GetName()].Impairment.IsOfLink() && tx.AutomaticDrainObstacle(m) == ""
+		return isOwn && conditions[m.GetName()].Impairment.IsOfLink() && tx.AutomaticDrainObstacle(m) == ""
 	}
 	if !slices.ContainsFunc(tx.Machines(), isNewlyImpaired) {
 		return false
@@ -255,7 +255,7 @@ func (t Task) isBooting(tx *state.Tx) bool {
 	return true
 }
 
-// describe returns all that the verdicts depend on.
+// describe returns all that Judge goes by.
 func (t Task) describe(tx *state.Tx, known Signs, now time.Time) World {
 	w := World{Now: now, KnowsImpairments: tx.JudgesImpairments()}
 	isBooting := t.isBooting(tx)
@@ -282,30 +282,30 @@ func (t Task) describe(tx *state.Tx, known Signs, now time.Time) World {
 	return w
 }
 
-// record returns the command that records verdicts.
-func record(machines []*machinepb.Machine, verdicts map[string]Verdict) commandpb.Kind {
+// record returns the command that records conditions.
+func record(machines []*machinepb.Machine, conditions map[string]Condition) commandpb.Kind {
 	advance := &commandpb.CopiesAdvance{Impaired: map[string]*machinepb.Impairment{}}
 	for _, m := range machines {
 		name := m.GetName()
-		verdict := verdicts[name]
-		if verdict.Down {
+		condition := conditions[name]
+		if condition.Down {
 			advance.Down = append(advance.Down, name)
 		}
-		if verdict.Lost {
+		if condition.Lost {
 			advance.Lost = append(advance.Lost, name)
 		}
-		if verdict.Impairment != nil {
-			advance.Impaired[name] = verdict.Impairment
+		if condition.Impairment != nil {
+			advance.Impaired[name] = condition.Impairment
 		}
 	}
 	return &commandpb.Command_CopiesAdvance{CopiesAdvance: advance}
 }
 
-// isNews reports whether the rows of the machines differ from the verdicts.
-func isNews(machines []*machinepb.Machine, verdicts map[string]Verdict) bool {
+// isNews reports whether the rows of the machines differ from the conditions.
+func isNews(machines []*machinepb.Machine, conditions map[string]Condition) bool {
 	return slices.ContainsFunc(machines, func(m *machinepb.Machine) bool {
-		verdict := verdicts[m.GetName()]
-		isSame := verdict.Down == (m.GetDownSince() != nil) && verdict.Lost == m.GetLost()
-		return !isSame || !proto.Equal(verdict.Impairment, recorded(m))
+		condition := conditions[m.GetName()]
+		isSame := condition.Down == (m.GetDownSince() != nil) && condition.Lost == m.GetLost()
+		return !isSame || !proto.Equal(condition.Impairment, recorded(m))
 	})
 }

@@ -34,7 +34,7 @@ const (
 	lastRoundTime = 6 * time.Second
 )
 
-// World is all that the verdicts depend on.
+// World is all that Judge goes by.
 type World struct {
 	Now time.Time
 	// KnowsImpairments is false while a server of release 0.6 is in the cluster.
@@ -51,46 +51,46 @@ type Machine struct {
 	Silence time.Duration
 	// MayBeBooting is true if all machines were off, and this one has not answered since.
 	MayBeBooting bool
-	// Calm is the time since the last verdict with IsEvident.
+	// Calm is the time since Judge has last set IsEvident.
 	Calm time.Duration
 	// Leads is true for the leader's own machine, and Emptied for one whose containers have to leave it.
 	Leads, Emptied bool
-	// Work is a function because it depends on all projects, and few verdicts need it.
+	// Work is a function because it depends on all projects, and few decisions need it.
 	Work func() Work
 }
 
 func (m Machine) name() string { return m.Row.GetName() }
 
-// Verdict is the state of one machine. The zero value is healthy.
-type Verdict struct {
+// Condition is the state of one machine. The zero value is healthy.
+type Condition struct {
 	// Down is true if nothing should wait for the machine, and Lost if its volumes are to be taken over.
 	Down, Lost bool
-	// Impairment is nil unless a part of the machine fails. IsEvident is false if it only lasts from an earlier verdict.
+	// Impairment is nil unless a part of the machine fails. IsEvident is false if it only lasts from an earlier look.
 	Impairment *machinepb.Impairment
 	IsEvident  bool
 }
 
-// Judge returns the verdicts by the names of the machines. It does not change its argument.
-func Judge(w World) map[string]Verdict {
-	verdicts := map[string]Verdict{}
+// Judge returns the conditions by the names of the machines. It does not change its argument.
+func Judge(w World) map[string]Condition {
+	conditions := map[string]Condition{}
 	for _, m := range w.Machines {
-		verdicts[m.name()] = w.judgeContact(m)
+		conditions[m.name()] = w.judgeContact(m)
 	}
 	if !w.KnowsImpairments {
-		return verdicts
+		return conditions
 	}
 
-	found := w.findImpairments(verdicts)
+	found := w.findImpairments(conditions)
 	for _, m := range w.Machines {
-		verdict := verdicts[m.name()]
-		verdict.Impairment, verdict.IsEvident = steady(m, found[m.name()], verdict.Down)
-		if w.cannotHandOver(m, verdict.Impairment) {
-			verdict.Down = true
-			verdict.Lost = true
+		condition := conditions[m.name()]
+		condition.Impairment, condition.IsEvident = steady(m, found[m.name()], condition.Down)
+		if w.cannotHandOver(m, condition.Impairment) {
+			condition.Down = true
+			condition.Lost = true
 		}
-		verdicts[m.name()] = verdict
+		conditions[m.name()] = condition
 	}
-	return verdicts
+	return conditions
 }
 
 // witnesses returns what the other machines see of one, outside of the mesh or in it.
@@ -106,9 +106,9 @@ func (w World) witnesses(of Machine, inMesh bool) (contacts []*linkpb.Contact) {
 }
 
 // judgeContact says whether a machine is down or lost. It is neither while any other machine reaches it.
-func (w World) judgeContact(m Machine) Verdict {
+func (w World) judgeContact(m Machine) Condition {
 	if m.Silence < downAfter {
-		return Verdict{}
+		return Condition{}
 	}
 
 	witnesses := w.witnesses(m, false)
@@ -117,7 +117,7 @@ func (w World) judgeContact(m Machine) Verdict {
 		return (c.GetMisses() == 0 && !c.GetStarting()) || c.GetAnswer() == linkpb.Contact_ANSWER_SMALL
 	}
 	if slices.ContainsFunc(witnesses, reaches) {
-		return Verdict{}
+		return Condition{}
 	}
 
 	mayReach := func(c *linkpb.Contact) bool { return c.GetMisses() < doubtfulMisses }
@@ -126,11 +126,11 @@ func (w World) judgeContact(m Machine) Verdict {
 		limit = lostAfter
 	}
 	isOverdue := m.Silence >= limit && !m.MayBeBooting
-	return Verdict{Down: true, Lost: isOverdue && (m.Row.GetLost() || !slices.ContainsFunc(witnesses, mayReach))}
+	return Condition{Down: true, Lost: isOverdue && (m.Row.GetLost() || !slices.ContainsFunc(witnesses, mayReach))}
 }
 
 // findImpairments returns the impairments for which there is evidence now, by the names of their machines.
-func (w World) findImpairments(contact map[string]Verdict) map[string]*machinepb.Impairment {
+func (w World) findImpairments(contact map[string]Condition) map[string]*machinepb.Impairment {
 	found := map[string]*machinepb.Impairment{}
 	var sound []Machine // Only a link between two of these is a fault of its own.
 	absent := 0

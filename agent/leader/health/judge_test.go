@@ -68,7 +68,7 @@ func (s *scene) powerOff(i int, seconds uint32) {
 	}
 }
 
-// drain lets the verdicts take effect, with a drain of the impaired machine that has begun some time ago.
+// drain lets the conditions take effect, with a drain of the impaired machine that has begun some time ago.
 func (s *scene) drain(i int, ago time.Duration) {
 	m := &s.Machines[i]
 	m.Row.Impairment = Judge(s.World)[nameOf(i)].Impairment
@@ -80,9 +80,9 @@ func (s *scene) drain(i int, ago time.Duration) {
 
 // summary has a word for each machine that is not healthy, such as "b:lost" or "c:CAUSE_LINK".
 func (s *scene) summary() (words []string) {
-	verdicts := Judge(s.World)
-	for _, name := range slices.Sorted(maps.Keys(verdicts)) {
-		v := verdicts[name]
+	conditions := Judge(s.World)
+	for _, name := range slices.Sorted(maps.Keys(conditions)) {
+		v := conditions[name]
 		if v.Impairment != nil {
 			words = append(words, name+":"+v.Impairment.GetCause().String())
 		}
@@ -107,7 +107,7 @@ func checkJudgments(t *testing.T, cases []judgment) {
 			s := newScene(3)
 			c.change(s)
 			if got := s.summary(); !slices.Equal(got, c.want) {
-				t.Errorf("the verdicts are %q, want %q", got, c.want)
+				t.Errorf("the conditions are %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -220,7 +220,7 @@ func TestAnImpairmentEndsAfterACalmAndTheReturnToTheSwarm(t *testing.T) {
 	want := func(words ...string) {
 		t.Helper()
 		if got := s.summary(); !slices.Equal(got, words) {
-			t.Errorf("the verdicts are %q, want %q", got, words)
+			t.Errorf("the conditions are %q, want %q", got, words)
 		}
 	}
 
@@ -270,25 +270,25 @@ func drawWork(t *rapid.T) Work {
 }
 
 func checkPattern(t *rapid.T, s *scene, broken [][2]int) {
-	verdicts := Judge(s.World)
-	isOut := func(i int) bool { return verdicts[nameOf(i)].Lost || verdicts[nameOf(i)].Impairment != nil }
+	conditions := Judge(s.World)
+	isOut := func(i int) bool { return conditions[nameOf(i)].Lost || conditions[nameOf(i)].Impairment != nil }
 	isBroken := func(a, b int) bool { return slices.Contains(broken, [2]int{min(a, b), max(a, b)}) }
 	out, impaired := 0, 0
 	hasCommonEnd := false
 	for i := range s.Machines {
-		verdict := verdicts[nameOf(i)]
+		condition := conditions[nameOf(i)]
 		isReached := i == 0 || !isBroken(0, i)
 		for witness, m := range s.Machines {
 			isReached = isReached || (witness != i && m.Observation != nil && !isBroken(witness, i))
 		}
-		if verdict.Lost == isReached {
-			t.Fatalf("with the broken links %v, machine %d is reached: %t, and lost: %t", broken, i, isReached, verdict.Lost)
+		if condition.Lost == isReached {
+			t.Fatalf("with the broken links %v, machine %d is reached: %t, and lost: %t", broken, i, isReached, condition.Lost)
 		}
 
 		if isOut(i) {
 			out++
 		}
-		if verdict.Impairment != nil {
+		if condition.Impairment != nil {
 			impaired++
 		}
 		avoids := func(ends [2]int) bool { return ends[0] != i && ends[1] != i }
@@ -307,16 +307,16 @@ func checkPattern(t *rapid.T, s *scene, broken [][2]int) {
 	case impaired > 0 && slices.ContainsFunc(broken, isLeft):
 		t.Fatalf("with the broken links %v, the others are no better than %q", broken, s.summary())
 	case hasCommonEnd && leaderHasQuorum && out != min(len(broken), 1):
-		t.Fatalf("with the broken links %v, the verdicts are %q, want one machine for all of them", broken, s.summary())
+		t.Fatalf("with the broken links %v, the conditions are %q, want one machine for all of them", broken, s.summary())
 	}
 
-	// A verdict that has been recorded stays.
+	// A condition that has been recorded stays.
 	for _, m := range s.Machines {
-		m.Row.Impairment = verdicts[m.name()].Impairment
+		m.Row.Impairment = conditions[m.name()].Impairment
 	}
 	for name, again := range Judge(s.World) {
-		if !proto.Equal(again.Impairment, verdicts[name].Impairment) {
-			t.Fatalf("with the broken links %v, %s has %v, and then %v", broken, name, verdicts[name].Impairment, again.Impairment)
+		if !proto.Equal(again.Impairment, conditions[name].Impairment) {
+			t.Fatalf("with the broken links %v, %s has %v, and then %v", broken, name, conditions[name].Impairment, again.Impairment)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	return k.result
 }
 
-// checkImpairments keeps the verdict from being good while a machine is impaired, also if that is only a worker.
+// checkImpairments keeps the result from being good while a machine is impaired, also if that is only a worker.
 func checkImpairments(k *checker) {
 	for _, m := range k.where((*inventory.Machine).Impaired) {
 		f := outage(Impaired, nil, "machine "+m.Name+" is impaired", `"waypoint status" says why`)
