@@ -4,6 +4,7 @@ package hosts
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -173,7 +174,13 @@ func (l *Lab) wantWhole(names ...string) {
 func (l *Lab) awaitCluster(names ...string) {
 	l.t.Helper()
 	servers := `^.*\n. +` + strings.Join(names, ` .* alive +voter .*\n. +`) + ` .* alive +voter .*(\n\n|\s*$)`
-	l.Until(time.Minute, func() error { return l.wantOutput(servers, "operator", "members") })
+	l.Until(2*time.Minute, func() error {
+		err := l.wantOutput(servers, "operator", "members")
+		if err != nil {
+			return errors.Join(err, l.endProbations())
+		}
+		return nil
+	})
 	l.Until(2*time.Minute, func() error {
 		nodes, err := l.Machine(names[0]).Try(`docker node ls --format '{{.Hostname}} {{.Status}} {{ne .ManagerStatus ""}}' | xargs`)
 		if err == nil && nodes != strings.Join(names, " Ready true ")+" Ready true" {
@@ -181,6 +188,18 @@ func (l *Lab) awaitCluster(names ...string) {
 		}
 		return err
 	})
+}
+
+// endProbations resumes the machines that the cluster has drained and that are healthy again, as the status offers.
+func (l *Lab) endProbations() error {
+	machines, err := machinesNow(l)
+	for _, status := range machines {
+		m := status.GetMachine()
+		if m.GetDrain().IsAutomatic() && m.GetImpairment() == nil && status.GetUp() {
+			_, err = Output(l.Laptop("waypoint", "machine", "resume", m.GetName()))
+		}
+	}
+	return err
 }
 
 // deployFiles deploys the project files, whose volume is on a machine and is backed up to the others.
