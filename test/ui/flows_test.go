@@ -28,13 +28,13 @@ const warnings = `//*[contains(@class, "attention")]//a`
 
 type mouse struct{}
 
-// click clicks the element of an XPath expression. Just after a page has loaded, a click may not arrive at all, and is
-// then repeated once. A click that has hit another element may have changed something, so it ends the test.
+// click clicks the element of an XPath expression. Just after a page has loaded, a click may not arrive at all, and a live
+// page may move the element away from under it. Such a click is kept from the page, and is repeated once.
 func (m mouse) click(b *browser, path string) {
 	b.t.Helper()
 	outcome := m.clickOnce(b, path)
-	if outcome == clickNotArrived {
-		b.t.Logf("a click on %s has not arrived, and is repeated", path)
+	if outcome != "" {
+		b.t.Logf("a click on %s has reached %s, and is repeated", path, outcome)
 		outcome = m.clickOnce(b, path)
 	}
 	if outcome != "" {
@@ -58,9 +58,13 @@ func (mouse) clickOnce(b *browser, path string) (outcome string) {
 		if (document.readyState !== "complete" || !element.contains(document.elementFromPoint(...clickAt))) return false;
 		window.clickOutcome = %q;
 		window.noticeClick && removeEventListener("click", noticeClick, { capture: true });
-		window.noticeClick = ({ target }) => {
+		window.noticeClick = (event) => {
+			const { target } = event;
 			const isHit = element.contains(target) || find()?.contains(target);
 			window.clickOutcome = isHit ? "" : target.cloneNode().outerHTML;
+			if (isHit) return;
+			event.preventDefault();
+			event.stopImmediatePropagation();
 		};
 		addEventListener("click", noticeClick, { capture: true, once: true });
 		return true;
