@@ -11,6 +11,7 @@ import (
 	"waypoint/cluster/gossip"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -58,7 +59,7 @@ func (h *Health) run(ctx context.Context) error {
 		}
 
 		changes.Add(leaderChanged)
-		changes.WaitTimeout(ctx, healthEvery)
+		changes.WaitTimeout(ctx, pace.UntilBeat(healthEvery))
 	}
 	return nil
 }

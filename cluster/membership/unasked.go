@@ -26,7 +26,7 @@ func (h *Health) Answer(askerID string) (*nodepb.HealthResponse, error) {
 // call it. Raft is content with that, as when a firewall has closed only the leader's port, and no follower could write.
 func (h *Health) leaveWhileUnreached(ctx context.Context) error {
 	h.forgetQuestions()
-	for range pace.Ticks(ctx, healthEvery) {
+	for range pace.Beats(ctx, healthEvery) {
 		if h.cfg.Store.Read().Meta().NodeVersion < askingVersion || !h.isUnreached() {
 			continue
 		}

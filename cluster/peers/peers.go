@@ -182,7 +182,7 @@ func HasKeyOf(node *clusterpb.Node, conn tls.ConnectionState) bool {
 func (p *Peers) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	for range pace.Ticks(ctx, time.Second) {
+	for range pace.Beats(ctx, time.Second) {
 		p.closeRemoved()
 		p.connect()
 		p.watchNew(ctx, &watching)

@@ -30,6 +30,19 @@ func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
 	}
 }
 
+// UntilBeat returns the time until the clock next shows a multiple of an interval. Loops that never rest pause by it, so
+// that they wake a process together, and at the same time as the calls of other machines do. Waking up costs an idle
+// process more than its work.
+func UntilBeat(interval time.Duration) time.Duration {
+	now := time.Now().Round(0) // Other machines do not share the monotonic clock.
+	return now.Truncate(interval).Add(interval).Sub(now)
+}
+
+// Beats is like Attempts, but pauses by UntilBeat.
+func Beats(ctx context.Context, interval time.Duration) iter.Seq[int] {
+	return attempts(ctx, func() time.Duration { return UntilBeat(interval) })
+}
+
 // Attempts yields 0 at once, even if ctx has ended. It pauses after each attempt, and then yields the next number.
 func Attempts(ctx context.Context, pause time.Duration) iter.Seq[int] {
 	return attempts(ctx, func() time.Duration { return pause })

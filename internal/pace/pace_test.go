@@ -24,6 +24,23 @@ func TestTicksKeepTheirRateUntilTheContextEnds(t *testing.T) {
 	})
 }
 
+func TestBeatsFallOnMultiplesOfTheirInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		midnight := time.Now()
+		<-time.After(3 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+		defer cancel()
+		var got []float64
+		for range Beats(ctx, 10*time.Second) {
+			got = append(got, time.Since(midnight).Seconds())
+			<-time.After(time.Second) // the work
+		}
+		if want := []float64{3, 10, 20}; !slices.Equal(got, want) {
+			t.Errorf("the beats came after %v seconds, want %v", got, want)
+		}
+	})
+}
+
 func TestAttemptsBeginAtOnceAndPauseAfterTheWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)

@@ -48,7 +48,7 @@ type Limiter struct {
 // Run limits new builds until ctx ends.
 func (l *Limiter) Run(ctx context.Context) error {
 	var causes logonce.Filter
-	for range pace.Attempts(ctx, interval) {
+	for range pace.Beats(ctx, interval) {
 		err := errors.Join(l.moveCommands(), l.limitSteps())
 		if err != nil && causes.First(err.Error()) {
 			l.Logger.Warn("failed to limit a build", "error", err)

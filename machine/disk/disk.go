@@ -26,6 +26,7 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/diskspace"
 	"waypoint/internal/logonce"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/docker"
 	"waypoint/machine/incident"
@@ -104,7 +105,7 @@ func (m *Monitor) has(path string) bool { return isSameFileSystem(path, m.dir())
 // poll calls fn with the usage of the disk until ctx ends, and logs each cause of failure once.
 func (m *Monitor) poll(ctx context.Context, failure string, fn func(diskspace.Usage) error) error {
 	var causes logonce.Filter
-	for task.Sleep(ctx, pollInterval) == nil {
+	for task.Sleep(ctx, pace.UntilBeat(pollInterval)) == nil {
 		dir := m.dir()
 		if dir == "" {
 			continue

@@ -108,7 +108,7 @@ func (k *Keeper) Prepare() {
 func (k *Keeper) Run(ctx context.Context) error { return task.Run(ctx, k.keep, k.monitor.Run) }
 
 func (k *Keeper) keep(ctx context.Context) error {
-	for range pace.Attempts(ctx, interval) {
+	for range pace.Beats(ctx, interval) {
 		k.facts.Store(k.repair(ctx))
 	}
 	return ctx.Err()

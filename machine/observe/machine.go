@@ -38,7 +38,7 @@ func (c countdown) isOver() bool { return c == 0 }
 
 // watchMachine looks at Docker and at the disks until ctx ends.
 func (o *Observer) watchMachine(ctx context.Context) error {
-	for range pace.Ticks(ctx, lookInterval) {
+	for task.Sleep(ctx, pace.UntilBeat(lookInterval)) == nil {
 		dockerRuns := o.cfg.DockerRuns == nil || o.cfg.DockerRuns()
 
 		o.mu.Lock()

@@ -77,7 +77,7 @@ func (p *probe) run(ctx context.Context) {
 	kept := link.NewPool(p.cfg.Certificate)
 	defer func() { kept.Close() }()
 
-	for range pace.Attempts(ctx, calmPause) {
+	for range pace.Beats(ctx, calmPause) {
 		p.exchange(ctx, kept)
 		if p.noteSuccess() {
 			kept.Close()

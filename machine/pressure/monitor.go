@@ -23,6 +23,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/api/machinepb"
+	"waypoint/internal/pace"
 	"waypoint/internal/rank"
 	"waypoint/internal/task"
 	"waypoint/machine/cgroup"
@@ -108,7 +109,7 @@ func (m *Monitor) watch(ctx context.Context) error {
 			m.checkCPU(now)
 			interval = time.Duration(float64(headroom) / fastestLeak * float64(time.Second))
 		}
-		if err := task.Sleep(ctx, min(max(interval, minInterval), maxInterval)); err != nil {
+		if err := task.Sleep(ctx, max(min(interval, pace.UntilBeat(maxInterval)), minInterval)); err != nil {
 			return err
 		}
 	}

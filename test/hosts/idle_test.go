@@ -20,12 +20,12 @@ const printCosts = `for unit in server machine runner; do
 	done`
 
 // cost is what the programs of all machines have used.
-type cost struct {
-	ticks   [3]float64 // of the servers, the machine services and the runners
-	written float64
-}
+type cost struct{ ticks, written byProgram }
 
-func (c cost) allTicks() float64 { return c.ticks[0] + c.ticks[1] + c.ticks[2] }
+// byProgram has the figures of the servers, the machine services and the runners.
+type byProgram [3]float64
+
+func (p byProgram) sum() float64 { return p[0] + p[1] + p[2] }
 
 // TestIdleMachinesCostNoMoreThanWithThePreviousRelease measures the same cluster before and after its upgrade.
 func TestIdleMachinesCostNoMoreThanWithThePreviousRelease(t *testing.T) {
@@ -40,9 +40,9 @@ func TestIdleMachinesCostNoMoreThanWithThePreviousRelease(t *testing.T) {
 
 	t.Logf("in a minute, release %s: %+v, and this build: %+v", previous, before, after)
 	const noise = 1.1
-	if *bars && (after.allTicks() > noise*before.allTicks() || after.written > noise*before.written) {
-		t.Errorf("this build takes %.2f times the CPU and %.2f times the writes, want at most as much",
-			after.allTicks()/before.allTicks(), after.written/before.written)
+	cpu, writes := after.ticks.sum()/before.ticks.sum(), after.written.sum()/before.written.sum()
+	if *bars && max(cpu, writes) > noise {
+		t.Errorf("this build takes %.2f times the CPU and %.2f times the writes, want at most as much", cpu, writes)
 	}
 }
 
@@ -57,7 +57,7 @@ func idleCost(l *Lab) (used cost) {
 				_, err := fmt.Fscan(lines, &ticks, &written)
 				must.NoError(l.t, err)
 				used.ticks[i] += sign * ticks
-				used.written += sign * written
+				used.written[i] += sign * written
 			}
 		}
 	}

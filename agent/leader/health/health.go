@@ -31,6 +31,7 @@ import (
 	"waypoint/api/machinepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 )
 
@@ -90,7 +91,7 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 		if !t.Check(ctx, term, known) {
 			t.awaitNeed(ctx)
 		}
-		_ = task.Sleep(ctx, lookInterval) // The loop checks ctx.
+		_ = task.Sleep(ctx, pace.UntilBeat(lookInterval)) // The loop checks ctx.
 	}
 	return ctx.Err()
 }

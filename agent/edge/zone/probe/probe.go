@@ -20,6 +20,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/protocol"
 )
@@ -101,24 +102,17 @@ func (m Monitor) Run(ctx context.Context, term leader.Term) error {
 		return m.Silence != nil && hasHadTime && m.Silence(node.GetId()) >= staleAfter
 	}
 
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	for ctx.Err() == nil {
 		watch := state.NewWatchSet()
 		tx := m.Store.Read()
 		if !tx.Watch(watch).SteersVisitors() {
-			ticker.Stop()
 			_ = watch.Wait(ctx)
-			ticker.Reset(interval)
 			continue
 		}
 		if tx.Meta().NodeVersion >= nodeVersion {
 			m.round(ctx, term, tx.Nodes(), isStale)
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-		}
+		_ = task.Sleep(ctx, pace.UntilBeat(interval)) // The loop checks ctx.
 	}
 	return nil
 }
