@@ -39,7 +39,7 @@ type survey struct {
 	isComplete bool
 	// ready has the gossip addresses of the nodes that are ready, by their host names. Only a manager knows them.
 	ready map[string]netip.AddrPort
-	// hangs is true if the engine has not even listed its containers in time.
+	// hangs is true if the engine has not even answered what needs no swarm.
 	hangs bool
 	// leads is true if the engine is the swarm's leader. Missing has the host names of the nodes that have lost contact.
 	leads   bool
@@ -115,11 +115,15 @@ func surveyEngine(ctx context.Context) (survey, error) {
 	return found, err
 }
 
-// hangs asks the engine something that needs no swarm. Even "docker info" waits while that has no leader.
+// hangs asks the engine what needs no swarm. Even "docker info" waits while that has no leader. For its version, the
+// engine asks containerd, without which no container starts or stops.
 func hangs(ctx context.Context, engine *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 	_, err := engine.ContainerList(ctx, client.ContainerListOptions{Limit: 1})
+	if err == nil {
+		_, err = engine.ServerVersion(ctx, client.ServerVersionOptions{})
+	}
 	return errors.Is(err, context.DeadlineExceeded)
 }
 

@@ -52,6 +52,7 @@ func partialFaults() []partialFault {
 		{"service hangs", noService, hang("waypoint-machine")},
 		{"service cannot start", noService, keepFromStarting("waypoint-machine")},
 		{"Docker hangs", `Docker (hangs )?on VICTIM`, hang("docker")},
+		{"containerd hangs", `Docker (hangs )?on VICTIM`, hang("containerd")},
 		{"Docker cannot start", `Docker does not run on VICTIM`, keepFromStarting("docker")},
 		{"disk stalls", `disk of VICTIM finishes no writes`, stallDisk},
 		{"disk read-only", `disk of VICTIM is read-only`, abortDisk},
