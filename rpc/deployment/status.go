@@ -297,7 +297,10 @@ func instanceText(deployment *deploymentpb.Deployment, instances []*deploymentpb
 	}
 	phases := countPhases(instances)
 	ready := phases[deploymentpb.Phase_PHASE_READY]
-	words := fmt.Sprintf("%d of %s ready", ready, amount.Count(wanted, "instance"))
+	words := fmt.Sprintf("%d of %s ready", min(ready, int(wanted)), amount.Count(wanted, "instance"))
+	if surplus := ready - int(wanted); surplus > 0 {
+		words += fmt.Sprintf(", %d surplus", surplus) // An isolated machine does not learn that its instance was replaced.
+	}
 	otherPhases := []deploymentpb.Phase{
 		deploymentpb.Phase_PHASE_STARTING,
 		deploymentpb.Phase_PHASE_UNREADY,
