@@ -297,6 +297,7 @@ func troubleBucket(l *Lab, store *s3.Store, sites ...*site) {
 	for _, s := range sites {
 		s.failures = nil
 	}
+	generation := awaitVolumes(l, sites[0].project, isWhole).GetGeneration()
 	verify := visitAll(l, sites...)
 	slow := func(_ http.ResponseWriter, r *http.Request) bool {
 		return task.Sleep(r.Context(), 2*pointSpacing) != nil
@@ -318,6 +319,9 @@ func troubleBucket(l *Lab, store *s3.Store, sites ...*site) {
 	verify()
 	for _, s := range sites {
 		s.wantNoFailure(l)
+	}
+	if awaitVolumes(l, sites[0].project, isWhole).GetGeneration() != generation {
+		l.t.Error("the volumes have moved, although only the bucket had a fault")
 	}
 }
 
