@@ -23,11 +23,28 @@ func (x *Job) IsWeeklyUpdate() bool {
 	return x.GetSpec().UpdatesImages() && x.GetCreatedBy() == "" && !x.GetSpec().IsStep()
 }
 
-// The stages of an update have an app's name. A message of the first one names a build, and of the second one a reason.
+// These stages of an update have an app's name.
 const (
-	PullStage = "pull"
-	KeepStage = "keep"
+	PullStage = "pull" // Its message names a build.
+	KeepStage = "keep" // Its message says why the app does not get a build.
+	// HoldBackStage has the reason for which a build that was to be installed is not.
+	HoldBackStage = "hold back"
+	// OutputStage has the last lines of a new version that has failed.
+	OutputStage = "last lines"
 )
+
+// SkipChecksHint ends the errors of checks that a user can overrule.
+const SkipChecksHint = " (if that is intended, add -skip-checks)"
+
+// StageOf returns the job's stage with a name and an app, or nil.
+func (x *Job) StageOf(name, app string) *Stage {
+	for _, stage := range x.GetStages() {
+		if stage.GetName() == name && stage.GetApp() == app {
+			return stage
+		}
+	}
+	return nil
+}
 
 // IsEmptyUpdate reports whether the job is an update that has found nothing to deploy.
 func (x *Job) IsEmptyUpdate() bool {

@@ -24,6 +24,8 @@ const (
 	Table Kind = "table"
 	// DisposableTable is one whose rows may go. It counts only as a place to which other rows have moved.
 	DisposableTable Kind = "disposable-table"
+	// Columns has the key of a table, and the names of its columns in Title, with spaces between them.
+	Columns Kind = "columns"
 	// Server is the data directory of the database server in Title, whose files say nothing about its rows.
 	Server Kind = "server"
 	// Uncounted stands for all items whose keys begin with its own. Its Title also has the reason.

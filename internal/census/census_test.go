@@ -50,11 +50,16 @@ func shell(t *testing.T, dir, script string) {
 
 // lossesBy returns the losses of a change to a directory.
 func lossesBy(t *testing.T, setup, change string) string {
+	losses, _ := resultsOf(t, setup, change)
+	return strings.Join(losses, "; ")
+}
+
+func resultsOf(t *testing.T, setup, change string) (losses, ignored []string) {
 	dir := t.TempDir()
 	shell(t, dir, setup)
 	before := countOf(t, dir)
 	shell(t, dir, change)
-	return strings.Join(Losses(before, countOf(t, dir)), "; ")
+	return Losses(before, countOf(t, dir))
 }
 
 func TestLargeLossesOfFilesAreNamed(t *testing.T) {
@@ -107,6 +112,38 @@ func TestLargeLossesOfRowsAreNamed(t *testing.T) {
 	}
 }
 
+func TestOnlyARelatedTableExcusesALoss(t *testing.T) {
+	need.Programs(t, "sqlite3")
+	const setup = `sqlite3 db "CREATE TABLE entries AS SELECT value AS id, 1 AS feed_id, 2 AS hash, 3 AS url, 4 AS author, 5 AS text
+			FROM generate_series(1, 300);
+		CREATE TABLE enclosures AS SELECT value AS id, value AS entry_id, 1 AS mime FROM generate_series(1, 240)"`
+	const bury = `CREATE TABLE entry_tombstones AS SELECT feed_id, hash FROM entries WHERE id <= 200;
+		DELETE FROM entries WHERE id <= 200; DELETE FROM enclosures WHERE entry_id <= 200`
+	const emptied = "table enclosures in /data/db has 0 rows instead of 240"
+	for change, want := range map[string][2]string{
+		bury: {"", "table enclosures in /data/db has 40 rows instead of 240, but they seem to belong to the rows that have left " +
+			"table entries in /data/db; table entries in /data/db has 100 rows instead of 300, but they seem to have moved to " +
+			"table entry_tombstones in /data/db"},
+		"DELETE FROM enclosures; CREATE TABLE countries AS SELECT value AS id, 1 AS code FROM generate_series(1, 240)": {emptied, ""},
+		"ALTER TABLE entries RENAME TO items; DELETE FROM enclosures": {
+			emptied, "table entries in /data/db has 0 rows instead of 300, but they seem to have moved to table items in /data/db",
+		},
+	} {
+		losses, ignored := resultsOf(t, setup, `sqlite3 db "`+change+`"`)
+		if got := [2]string{strings.Join(losses, "; "), strings.Join(ignored, "; ")}; got != want {
+			t.Errorf("%s: got %q, want %q", change, got, want)
+		}
+	}
+}
+
+func TestColumnsAreReadFromTheStatement(t *testing.T) {
+	const statement = `CREATE TABLE "a" ("Id" integer PRIMARY KEY, price decimal(9, 2) DEFAULT (1), note DEFAULT 'a, (b', [to],
+		CONSTRAINT x UNIQUE (id, price), UNIQUE(note)) STRICT`
+	if got := strings.Join(columnsOf(statement), " "); got != "id price note to" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // TestRowsAreThoseThatSQLiteCounts copies the files while SQLite has them open, so that they have a log with an open transaction.
 func TestRowsAreThoseThatSQLiteCounts(t *testing.T) {
 	need.Programs(t, "sqlite3")
@@ -123,7 +160,7 @@ func TestRowsAreThoseThatSQLiteCounts(t *testing.T) {
 		must.NoError(t, os.WriteFile(filepath.Join(dir, "script"), []byte(script), 0o600))
 		shell(t, dir, "sqlite3 -bail db <script")
 		got, err := countRows(filepath.Join(dir, "copy"))
-		if err != nil || len(got) > 2 || got["a b"] != int64(rows) || got["pairs"] != int64(max(rows-deleted, 0)) {
+		if err != nil || len(got) != 2 || got["a b"].rows != int64(rows) || got["pairs"].rows != int64(max(rows-deleted, 0)) {
 			t.Fatalf("got %v, %v after\n%s", got, err, script)
 		}
 	}
@@ -147,7 +184,8 @@ func TestADamagedDatabaseIsNotCountedAndLosesNothing(t *testing.T) {
 	}
 	must.NoError(t, os.WriteFile(path, sound[:1024], 0o600))
 	after := countOf(t, dir)
-	if losses, gaps := Losses(before, after), Gaps(before, after); len(losses) > 0 || len(gaps) != 1 || !strings.Contains(gaps[0], "damaged") {
+	losses, _ := Losses(before, after)
+	if gaps := Gaps(before, after); len(losses) > 0 || len(gaps) != 1 || !strings.Contains(gaps[0], "damaged") {
 		t.Errorf("the losses are %q, and the gaps %q", losses, gaps)
 	}
 }

@@ -134,15 +134,16 @@ func (c counter) file(name string, entry fs.DirEntry, total *Item) {
 		total.Bytes += info.Size()
 		return
 	}
-	rows, err := countRows(whole)
+	tables, err := countRows(whole)
 	if err != nil {
 		c.uncounted(name, err)
 		return
 	}
-	for table, count := range rows {
+	for table, found := range tables {
 		item := c.item(KindOfTable(table), name, "table "+table+" in "+whole)
 		item.Key += table
-		item.Count = count
+		item.Count = found.rows
 		c.report(item)
+		c.report(Item{Kind: Columns, Key: item.Key, Title: strings.Join(found.columns, " ")})
 	}
 }

@@ -1,7 +1,6 @@
 package census
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,7 +106,7 @@ func (c change) hasMostOf(parent change) bool {
 
 func (c change) String() string {
 	switch {
-	case c.Kind == Table:
+	case c.Kind != Directory:
 		return fmt.Sprintf("%s has %s instead of %d", c.Title, amount.Count(int(c.countAfter), "row"), c.Count)
 	case c.hasLostMany():
 		return fmt.Sprintf("%s has %s instead of %d", c.Title, amount.Count(int(c.countAfter), "file"), c.Count)
@@ -115,13 +114,24 @@ func (c change) String() string {
 	return fmt.Sprintf("%s has %s instead of %s", c.Title, amount.Bytes(uint64(c.bytesAfter)), amount.Bytes(uint64(c.Bytes)))
 }
 
-// Losses describes the large losses between two counts, apart from those that a gain elsewhere explains.
-func Losses(before, after *Census) (losses []string) {
-	tables := slices.Concat(changes(before, after, Table), changes(before, after, DisposableTable))
-	for _, c := range slices.Concat(lostTables(tables), lostDirectories(changes(before, after, Directory))) {
+// Losses describes the large losses between two counts. Those that something explains are ignored, with the reason.
+func Losses(before, after *Census) (losses, ignored []string) {
+	for _, t := range judgeTables(tablesOf(before, after)) {
+		if t.excuse == "" {
+			losses = append(losses, t.String())
+		} else {
+			ignored = append(ignored, t.String()+", but "+t.excuse)
+		}
+	}
+
+	lost, moved := lostDirectories(changes(before, after, Directory))
+	for _, c := range lost {
 		losses = append(losses, c.String())
 	}
-	return losses
+	for _, c := range moved {
+		ignored = append(ignored, c.String()+", but they seem to have moved")
+	}
+	return losses, ignored
 }
 
 // changes returns one for each item of a kind that either count has, and that both could have had.
@@ -151,42 +161,8 @@ func isAbout(gained, lost int64) bool { return gained > 0 && isSmall(gained-lost
 // isSmall reports whether a difference is at most a tenth of a loss.
 func isSmall(difference, lost int64) bool { return 10*max(difference, -difference) <= lost }
 
-// lostTables leaves out the tables that were renamed, merged into one, or split into several.
-func lostTables(all []change) (lost []change) {
-	var gains []int64
-	for _, c := range all {
-		if c.lost() < 0 {
-			gains = append(gains, -c.lost())
-		}
-	}
-	lost = slices.DeleteFunc(slices.Clone(all), func(c change) bool { return c.Kind != Table || !c.hasLostMany() })
-	isSame := func(gained, lost int64) bool { return gained == lost }
-	for _, matches := range []func(gained, lost int64) bool{isSame, isAbout} {
-		lost = slices.DeleteFunc(lost, func(c change) bool {
-			i := slices.IndexFunc(gains, func(gain int64) bool { return matches(gain, c.lost()) })
-			if i >= 0 {
-				gains = slices.Delete(gains, i, i+1)
-			}
-			return i >= 0
-		})
-	}
-	var lostRows, gainedRows int64
-	for _, c := range lost {
-		lostRows += c.lost()
-	}
-	for _, gain := range gains {
-		gainedRows += gain
-	}
-	if slices.ContainsFunc(append(gains, gainedRows), func(gain int64) bool { return isAbout(gain, lostRows) }) {
-		return nil
-	}
-	slices.SortStableFunc(lost, func(a, b change) int { return cmp.Compare(b.lost(), a.lost()) })
-	return lost
-}
-
-// lostDirectories leaves out those that were moved. It names the deepest directory that has most of a loss.
-func lostDirectories(all []change) (lost []change) {
-	var moved []change
+// lostDirectories names the deepest directory that has most of a loss, and apart from these the ones that were moved.
+func lostDirectories(all []change) (lost, moved []change) {
 	for _, c := range all {
 		isBelowAny := func(others []change) int {
 			return slices.IndexFunc(others, func(other change) bool { return isBelow(c.Item, other.Item) })
@@ -203,7 +179,7 @@ func lostDirectories(all []change) (lost []change) {
 			lost[parent] = c
 		}
 	}
-	return lost
+	return lost, moved
 }
 
 // hasMoved reports whether another directory has gained about as many files and bytes as one has lost, or whether its whole

@@ -54,8 +54,15 @@ type sqliteFile struct {
 	budget    int64            // how many more pages may be read; only a tree with a cycle uses it up
 }
 
-// countRows returns the rows of a database by the names of its tables.
-func countRows(path string) (map[string]int64, error) {
+// sqliteTable is a table of a database.
+type sqliteTable struct {
+	root    uint32   // its first page
+	columns []string // nil if its statement is too long for a page
+	rows    int64
+}
+
+// countRows returns the tables of a database by their names.
+func countRows(path string) (map[string]*sqliteTable, error) {
 	f := &sqliteFile{inWAL: map[uint32]int64{}}
 	var err error
 	f.main, err = os.Open(path)
@@ -73,17 +80,16 @@ func countRows(path string) (map[string]int64, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	roots, err := f.tables()
+	tables, err := f.tables()
 	if err != nil {
 		return nil, err
 	}
-	rows := map[string]int64{}
-	for name, root := range roots {
-		if err := f.walk(root, 0, func([]byte) { rows[name]++ }); err != nil {
+	for _, t := range tables {
+		if err := f.walk(t.root, 0, func([]byte) { t.rows++ }); err != nil {
 			return nil, err
 		}
 	}
-	return rows, nil
+	return tables, nil
 }
 
 func (f *sqliteFile) readHeader() error {
@@ -178,12 +184,12 @@ func (f *sqliteFile) walk(number uint32, depth int, visit func(cell []byte)) err
 	return f.walk(binary.BigEndian.Uint32(header[8:]), depth+1, visit)
 }
 
-// tables returns the root pages of the tables, by their names.
-func (f *sqliteFile) tables() (map[string]uint32, error) {
-	roots := map[string]uint32{}
+// tables returns the tables by their names, without their rows.
+func (f *sqliteFile) tables() (map[string]*sqliteTable, error) {
+	tables := map[string]*sqliteTable{}
 	var failure error
 	err := f.walk(1, 0, func(cell []byte) {
-		columns := firstColumns(cell)
+		columns := schemaColumns(cell, f.pageSize)
 		if columns == nil {
 			failure = errors.New("its schema cannot be read")
 			return
@@ -197,22 +203,28 @@ func (f *sqliteFile) tables() (map[string]uint32, error) {
 		}
 		isVirtual := root == 0
 		if string(columns[0]) == "table" && !isVirtual && !strings.HasPrefix(name, "sqlite_") {
-			roots[name] = root
+			tables[name] = &sqliteTable{root: root, columns: columnsOf(string(columns[4]))}
 		}
 	})
-	return roots, errors.Join(err, failure)
+	return tables, errors.Join(err, failure)
 }
 
-// firstColumns returns the columns type, name, tbl_name and rootpage from a cell of the table sqlite_schema, or nil.
-func firstColumns(cell []byte) (columns [][]byte) {
-	_, rest := varint(cell)   // the size of the record
+// schemaColumns returns the columns type, name, tbl_name, rootpage and sql from a cell of the table sqlite_schema, or nil.
+// The last one is empty if the record continues on other pages.
+func schemaColumns(cell []byte, pageSize int64) (columns [][]byte) {
+	const pageOverhead = 35
+	recordSize, rest := varint(cell)
 	_, record := varint(rest) // the row ID
 	headerSize, types := varint(record)
 	if headerSize > uint64(len(record)) {
 		return nil
 	}
 	values := record[headerSize:]
-	for range 4 {
+	for i := range 5 {
+		if i == 4 && recordSize > uint64(pageSize-pageOverhead) {
+			return append(columns, nil)
+		}
+
 		var serialType, size uint64
 		serialType, types = varint(types)
 		switch {

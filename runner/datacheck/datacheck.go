@@ -15,6 +15,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/execpb"
+	"waypoint/api/jobpb"
 	"waypoint/client/exec"
 	"waypoint/database"
 	"waypoint/database/inapp"
@@ -73,10 +74,15 @@ func (b *Baseline) Compare(ctx context.Context) error {
 		if err != nil {
 			return "", err
 		}
-		if losses := census.Losses(b.before, after); len(losses) > 0 {
-			return "", errs.New(errs.Conflict, "the update deletes data: %s (if that is intended, add -skip-checks)", list(losses))
+		losses, ignored := census.Losses(b.before, after)
+		if len(losses) > 0 {
+			return "", errs.New(errs.Conflict, "the update deletes data: %s%s", list(losses), jobpb.SkipChecksHint)
 		}
+
 		message := "no large loss among " + census.Totals(b.before, after)
+		if len(ignored) > 0 {
+			message += "; ignored: " + list(ignored)
+		}
 		if gaps := census.Gaps(b.before, after); len(gaps) > 0 {
 			message += "; not counted: " + list(gaps)
 		}
@@ -149,6 +155,8 @@ func (c counter) countApp(ctx context.Context, d *deploymentpb.Deployment) {
 	}
 	for _, item := range items {
 		switch {
+		case item.Kind == census.Columns:
+			c.found.Add(item)
 		case item.Kind != census.Server:
 			item.Title += " of " + name
 			c.found.Add(item)
@@ -188,8 +196,8 @@ func (c counter) countDatabase(ctx context.Context, status *databasepb.Status) {
 	c.countServer(ctx, key, db.Name(), open)
 }
 
-// countServer runs a script that prints a count and the name of a table on each line. Apps that only mount the files of a
-// server fail at that, which matters only if no other app succeeds.
+// countServer runs a script that prints the count, name and columns of a table on each line. Apps that only mount the files
+// of a server fail at that, which matters only if no other app succeeds.
 func (c counter) countServer(ctx context.Context, key, name string, open *execpb.Open) {
 	scope := key + "tables/"
 	if c.found.Has(census.Scope, scope) {
@@ -211,14 +219,17 @@ func (c counter) countServer(ctx context.Context, key, name string, open *execpb
 
 func parseTables(printed, scope, server string) (tables []census.Item, _ error) {
 	for line := range strings.Lines(printed) {
-		number, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		counted, columns, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		number, name, _ := strings.Cut(counted, " ")
 		rows, err := strconv.ParseInt(number, 10, 64)
 		if err != nil {
 			return nil, fmt.Errorf("its client has printed %.80q", line)
 		}
 		_, table, _ := strings.Cut(name, ".")
 		title := "table " + name + " of " + server
-		tables = append(tables, census.Item{Kind: census.KindOfTable(table), Key: scope + name, Scope: scope, Title: title, Count: rows})
+		tables = append(tables,
+			census.Item{Kind: census.KindOfTable(table), Key: scope + name, Scope: scope, Title: title, Count: rows},
+			census.Item{Kind: census.Columns, Key: scope + name, Title: columns})
 	}
 	return tables, nil
 }

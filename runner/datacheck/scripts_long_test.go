@@ -72,6 +72,9 @@ func (s server) wantTables(script string, want map[string]int64) {
 		if table.Kind == census.Table {
 			got[table.Key] = table.Count
 		}
+		if table.Kind == census.Columns && table.Title == "" {
+			s.Errorf("table %s has no columns", table.Key)
+		}
 	}
 	if !maps.Equal(got, want) {
 		s.Errorf("got %v, want %v", got, want)
