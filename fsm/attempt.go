@@ -41,6 +41,10 @@ func jobFinish(o *op, c *commandpb.JobFinish) (*commandpb.Result, error) {
 		row.Report = c.GetReport()
 		row.Interrupted = c.GetInterrupted()
 	}
+	if row.GetReport().GetRehearsal() != nil && !o.active(nodeVersion9) {
+		row.Report = proto.CloneOf(row.GetReport())
+		row.Report.Rehearsal.NewErrors = nil
+	}
 	endJob(o, row, c.GetState(), c.GetError())
 	if len(c.GetOutputZstd()) > 0 {
 		output := &jobpb.Output{JobId: job.GetId(), Zstd: c.GetOutputZstd(), EndedAt: o.now}

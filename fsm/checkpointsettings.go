@@ -12,12 +12,14 @@ import (
 	"waypoint/api/configpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/hostnamepb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state"
 )
 
 // The data of a destroyed workspace is of no use without the secrets that its apps had. So its last saved checkpoint
-// keeps them, together with its variables, its hostnames, and the repository or the stored files of its project.
+// keeps them, together with its variables, its hostnames, its weekly update, and the repository or the stored files of its
+// project.
 
 // lastSaved returns the newest saved checkpoint of a workspace, or nil.
 func lastSaved(o *op, project, workspace string) *checkpointpb.Checkpoint {
@@ -48,6 +50,9 @@ func keepSettings(o *op, project, workspace string) {
 	}
 	if o.active(nodeVersion8) {
 		keepOrigin(c.Settings, o.Project(project))
+	}
+	if o.active(nodeVersion9) {
+		c.Settings.Updates = o.ImageRecord(project, workspace)
 	}
 	state.Put(o.WriteTx, c)
 }
@@ -110,6 +115,7 @@ func returnSettings(o *op, c *checkpointpb.Checkpoint, workspace string) error {
 		returnOrigin(o, project, settings, workspace)
 	}
 	state.Put(o.WriteTx, project)
+	returnUpdates(o, settings.GetUpdates())
 
 	for _, kept := range settings.GetSecrets() {
 		returnSecret(o, kept)
@@ -133,6 +139,18 @@ func returnSettings(o *op, c *checkpointpb.Checkpoint, workspace string) error {
 	}
 	_, err := configSet(o, &commandpb.ConfigSet{Changes: changes})
 	return err
+}
+
+// returnUpdates gives a workspace its weekly update back, unless it has been set up anew. Kept may be nil.
+func returnUpdates(o *op, kept *outdatedpb.Workspace) {
+	present := o.ImageRecord(kept.GetProject(), kept.GetWorkspace())
+	if kept == nil || present.GetWindowSince() != nil || present.GetDailyOff() {
+		return
+	}
+
+	record := proto.CloneOf(kept)
+	record.WindowSince = o.now // A window that is open now must not update a site that has only just returned.
+	putImageRecord(o, record)
 }
 
 // returnSecret makes the kept value of a generated secret its current one, unless it has returned before. A value that

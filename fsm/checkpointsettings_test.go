@@ -3,8 +3,11 @@ package fsm_test
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/commandpb"
 	"waypoint/api/gitpb"
+	"waypoint/api/outdatedpb"
 	"waypoint/api/projectpb"
 )
 
@@ -40,5 +43,16 @@ func TestOnlyTheRestoredWorkspaceFollowsItsBranchAgain(t *testing.T) {
 	branches := source.GetBranches()
 	if string(source.GetSealedWebhook()) != "secret" || len(branches) != 1 || branches[0].GetRef() != "main" {
 		t.Errorf("the repository is %v", source)
+	}
+}
+
+func TestARestoredSiteKeepsItsWeeklyUpdate(t *testing.T) {
+	m := newFollower(t).withSavedCheckpoint()
+	window := &outdatedpb.Window{Start: "sun 03:00 UTC", Follow: outdatedpb.FollowMinor}
+	m.ok(m.do(&commandpb.ImagesConfigure{Request: &outdatedpb.ConfigureRequest{Project: "shop", Workspace: "default", Window: window}}))
+	m.ok(m.do(&commandpb.DeploymentDestroy{Id: "v1"}))
+	m.bringBack(&commandpb.ProjectApply{Name: "shop"})
+	if record := m.store.Read().ImageRecord("shop", "default"); !proto.Equal(record.GetWindow(), window) {
+		t.Errorf("the record is %v", record)
 	}
 }

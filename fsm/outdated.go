@@ -56,6 +56,12 @@ func imagesReport(o *op, c *commandpb.ImagesReport) (*commandpb.Result, error) {
 			}
 		}
 	}
+	if o.active(nodeVersion9) {
+		for _, image := range record.GetImages() {
+			isAcquitted := func(digest string) bool { return digest == req.GetAcquitted()[image.GetName()] }
+			image.Tried = slices.DeleteFunc(image.Tried, isAcquitted)
+		}
+	}
 	putImageRecord(o, record)
 	return done(), nil
 }
@@ -65,6 +71,9 @@ func setFinding(o *op, image *outdatedpb.Image, found *outdatedpb.Finding) {
 	old := image.GetFinding()
 	if found.GetError() != "" {
 		found.NewestDigest = old.GetNewestDigest()
+	}
+	if found.GetError() != "" && o.active(nodeVersion9) {
+		found.Numbers = old.GetNumbers()
 	}
 	switch {
 	case found.GetNewestDigest() != old.GetNewestDigest():

@@ -76,6 +76,17 @@ func TestOnlyJobsAboutImagesReportThemAndAnUpdateRemembersWhatItTries(t *testing
 	}
 }
 
+func TestAnAcquittedBuildCountsAsUntried(t *testing.T) {
+	m := newFollower(t)
+	job := m.startAlone("update", specOfWorkspace(jobpb.Operation_OPERATION_UPDATE))
+	builds := map[string]string{"web": "sha256:2"}
+	m.ok(m.as(job, &commandpb.ImagesReport{Request: &outdatedpb.ReportRequest{Fence: fenceOf("update", 1), Tried: builds}}))
+	m.ok(m.as(job, &commandpb.ImagesReport{Request: &outdatedpb.ReportRequest{Fence: fenceOf("update", 1), Acquitted: builds}}))
+	if image := m.store.Read().Images("shop", "default").Image("web"); !slices.Equal(image.GetTried(), []string{"sha256:1"}) {
+		t.Errorf("the image is %v", image)
+	}
+}
+
 func TestTheDailyCheckAndTheWeeklyWindowAreSetSeparately(t *testing.T) {
 	m := newFollower(t)
 	configure := func(workspace string, dailyOff *bool, window *outdatedpb.Window) *commandpb.Result {

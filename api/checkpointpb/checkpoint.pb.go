@@ -23,6 +23,7 @@ import (
 	gitpb "waypoint/api/gitpb"
 	hostnamepb "waypoint/api/hostnamepb"
 	journalpb "waypoint/api/journalpb"
+	outdatedpb "waypoint/api/outdatedpb"
 	_ "waypoint/api/policypb"
 	projectpb "waypoint/api/projectpb"
 )
@@ -633,8 +634,10 @@ type Settings struct {
 	Files            *projectpb.StoredFiles       `protobuf:"bytes,1003,opt,name=files,proto3" json:"files,omitempty"`
 	AddedFiles       *projectpb.StoredFiles       `protobuf:"bytes,1004,opt,name=added_files,json=addedFiles,proto3" json:"added_files,omitempty"`
 	GuardsUpdates    bool                         `protobuf:"varint,1005,opt,name=guards_updates,json=guardsUpdates,proto3" json:"guards_updates,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// updates has the workspace's weekly update and daily check, and the builds that it has tried. Since node version 9.
+	Updates       *outdatedpb.Workspace `protobuf:"bytes,1100,opt,name=updates,proto3" json:"updates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -735,6 +738,13 @@ func (x *Settings) GetGuardsUpdates() bool {
 		return x.GuardsUpdates
 	}
 	return false
+}
+
+func (x *Settings) GetUpdates() *outdatedpb.Workspace {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
 }
 
 // App is an app with the deployment that served.
@@ -1147,7 +1157,7 @@ var File_api_checkpointpb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\t\n" +
+	"!api/checkpointpb/checkpoint.proto\x12\x13waypoint.checkpoint\x1a\x19api/backuppb/backup.proto\x1a\x19api/configpb/config.proto\x1a\x19api/copiespb/copies.proto\x1a\x1dapi/databasepb/database.proto\x1a\x13api/gitpb/git.proto\x1a\x1dapi/hostnamepb/hostname.proto\x1a\x1bapi/journalpb/journal.proto\x1a\x1dapi/outdatedpb/outdated.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/projectpb/project.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\t\n" +
 	"\n" +
 	"Checkpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1206,7 +1216,7 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_SUCCEEDED\x10\x01\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x02\"\xb3\x04\n" +
+	"\x0eOUTCOME_FAILED\x10\x02\"\xec\x04\n" +
 	"\bSettings\x127\n" +
 	"\tvariables\x18\x01 \x03(\v2\x19.waypoint.config.VariableR\tvariables\x12;\n" +
 	"\asecrets\x18\x02 \x03(\v2!.waypoint.project.GeneratedSecretR\asecrets\x129\n" +
@@ -1218,7 +1228,8 @@ const file_api_checkpointpb_checkpoint_proto_rawDesc = "" +
 	"\x05files\x18\xeb\a \x01(\v2\x1d.waypoint.project.StoredFilesR\x05files\x12?\n" +
 	"\vadded_files\x18\xec\a \x01(\v2\x1d.waypoint.project.StoredFilesR\n" +
 	"addedFiles\x12&\n" +
-	"\x0eguards_updates\x18\xed\a \x01(\bR\rguardsUpdates\"w\n" +
+	"\x0eguards_updates\x18\xed\a \x01(\bR\rguardsUpdates\x127\n" +
+	"\aupdates\x18\xcc\b \x01(\v2\x1c.waypoint.outdated.WorkspaceR\aupdates\"w\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x18\n" +
@@ -1296,9 +1307,10 @@ var file_api_checkpointpb_checkpoint_proto_goTypes = []any{
 	(*projectpb.Branch)(nil),          // 19: waypoint.project.Branch
 	(*gitpb.Source)(nil),              // 20: waypoint.git.Source
 	(*projectpb.StoredFiles)(nil),     // 21: waypoint.project.StoredFiles
-	(*copiespb.Options)(nil),          // 22: waypoint.copies.Options
-	(*databasepb.Database)(nil),       // 23: waypoint.database.Database
-	(*backuppb.Store)(nil),            // 24: waypoint.backup.Store
+	(*outdatedpb.Workspace)(nil),      // 22: waypoint.outdated.Workspace
+	(*copiespb.Options)(nil),          // 23: waypoint.copies.Options
+	(*databasepb.Database)(nil),       // 24: waypoint.database.Database
+	(*backuppb.Store)(nil),            // 25: waypoint.backup.Store
 }
 var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	11, // 0: waypoint.checkpoint.Checkpoint.taken_at:type_name -> google.protobuf.Timestamp
@@ -1324,16 +1336,17 @@ var file_api_checkpointpb_checkpoint_proto_depIdxs = []int32{
 	20, // 20: waypoint.checkpoint.Settings.source:type_name -> waypoint.git.Source
 	21, // 21: waypoint.checkpoint.Settings.files:type_name -> waypoint.project.StoredFiles
 	21, // 22: waypoint.checkpoint.Settings.added_files:type_name -> waypoint.project.StoredFiles
-	22, // 23: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
-	9,  // 24: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
-	23, // 25: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
-	9,  // 26: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
-	24, // 27: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	22, // 23: waypoint.checkpoint.Settings.updates:type_name -> waypoint.outdated.Workspace
+	23, // 24: waypoint.checkpoint.Volume.options:type_name -> waypoint.copies.Options
+	9,  // 25: waypoint.checkpoint.Volume.repository:type_name -> waypoint.checkpoint.Repository
+	24, // 26: waypoint.checkpoint.Database.record:type_name -> waypoint.database.Database
+	9,  // 27: waypoint.checkpoint.Database.repository:type_name -> waypoint.checkpoint.Repository
+	25, // 28: waypoint.checkpoint.Repository.store:type_name -> waypoint.backup.Store
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_checkpointpb_checkpoint_proto_init() }

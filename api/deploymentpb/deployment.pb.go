@@ -6705,6 +6705,7 @@ type FindEphemeralDataResponse_Finding struct {
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"` // for display, as is the next
 	Remedy        string                 `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Example       string                 `protobuf:"bytes,5,opt,name=example,proto3" json:"example,omitempty"` // as in EphemeralData; since release 0.7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6763,6 +6764,13 @@ func (x *FindEphemeralDataResponse_Finding) GetDetail() string {
 func (x *FindEphemeralDataResponse_Finding) GetRemedy() string {
 	if x != nil {
 		return x.Remedy
+	}
+	return ""
+}
+
+func (x *FindEphemeralDataResponse_Finding) GetExample() string {
+	if x != nil {
+		return x.Example
 	}
 	return ""
 }
@@ -7220,17 +7228,18 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"}\n" +
 	"\x18FindEphemeralDataRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12<\n" +
-	"\x04seen\x18\x02 \x03(\v2\".waypoint.deployment.EphemeralDataB\x04\x80\xe1\x18@R\x04seen\"\xf0\x01\n" +
+	"\x04seen\x18\x02 \x03(\v2\".waypoint.deployment.EphemeralDataB\x04\x80\xe1\x18@R\x04seen\"\x8a\x02\n" +
 	"\x19FindEphemeralDataResponse\x12R\n" +
 	"\bfindings\x18\x01 \x03(\v26.waypoint.deployment.FindEphemeralDataResponse.FindingR\bfindings\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x02 \x01(\bR\n" +
-	"incomplete\x1a_\n" +
+	"incomplete\x1ay\n" +
 	"\aFinding\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xbc\x01\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x18\n" +
+	"\aexample\x18\x05 \x01(\tR\aexample\"\xbc\x01\n" +
 	"\rStatusRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +

@@ -2452,11 +2452,13 @@ func (x *Report) GetRehearsal() *Rehearsal {
 
 // Rehearsal is the result of a rehearsal whose deployment has succeeded.
 type Rehearsal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Seconds       float64                `protobuf:"fixed64,1,opt,name=seconds,proto3" json:"seconds,omitempty"` // for which apps were deployed and released, with migrations and without builds
-	Paths         []*Rehearsal_Path      `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
-	Gap           string                 `protobuf:"bytes,3,opt,name=gap,proto3" json:"gap,omitempty"`   // for display: which requests of visitors were not repeated
-	Data          string                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"` // for display: which files and rows were compared
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Seconds float64                `protobuf:"fixed64,1,opt,name=seconds,proto3" json:"seconds,omitempty"` // for which apps were deployed and released, with migrations and without builds
+	Paths   []*Rehearsal_Path      `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	Gap     string                 `protobuf:"bytes,3,opt,name=gap,proto3" json:"gap,omitempty"`   // for display: which requests of visitors were not repeated
+	Data    string                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"` // for display: which files and rows were compared
+	// new_errors has lines that look like errors, and that only the new versions have logged. Since node version 9.
+	NewErrors     []string `protobuf:"bytes,1100,rep,name=new_errors,json=newErrors,proto3" json:"new_errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2517,6 +2519,13 @@ func (x *Rehearsal) GetData() string {
 		return x.Data
 	}
 	return ""
+}
+
+func (x *Rehearsal) GetNewErrors() []string {
+	if x != nil {
+		return x.NewErrors
+	}
+	return nil
 }
 
 // Input is a variable to which users can give a value. A report has no values, because viewers read it.
@@ -3643,12 +3652,14 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\arefused\x122\n" +
 	"\x06inputs\x18\b \x03(\v2\x13.waypoint.job.InputB\x05\x80\xe1\x18\x80\x02R\x06inputs\x12\x16\n" +
 	"\x06commit\x18\t \x01(\tR\x06commit\x126\n" +
-	"\trehearsal\x18\xf2\a \x01(\v2\x17.waypoint.job.RehearsalR\trehearsal\"\x89\x03\n" +
+	"\trehearsal\x18\xf2\a \x01(\v2\x17.waypoint.job.RehearsalR\trehearsal\"\xb4\x03\n" +
 	"\tRehearsal\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x01R\aseconds\x128\n" +
 	"\x05paths\x18\x02 \x03(\v2\x1c.waypoint.job.Rehearsal.PathB\x04\x80\xe1\x18@R\x05paths\x12\x17\n" +
 	"\x03gap\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03gap\x12\x19\n" +
-	"\x04data\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04data\x1a\xf3\x01\n" +
+	"\x04data\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04data\x12)\n" +
+	"\n" +
+	"new_errors\x18\xcc\b \x03(\tB\t\xf8\xe0\x18\x80\b\x80\xe1\x18\bR\tnewErrors\x1a\xf3\x01\n" +
 	"\x04Path\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x17\n" +
 	"\x03url\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03url\x12\x12\n" +

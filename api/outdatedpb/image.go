@@ -108,3 +108,26 @@ func (x *Image) Summary() string {
 	}
 	return "up to date"
 }
+
+// Number returns the version behind a tag such as "latest" for one of its digests, or "".
+func (x *Image) Number(digest string) string { return x.GetFinding().GetNumbers()[digest] }
+
+// Title returns the tag, followed by the version that serves if only a check has found that.
+func (x *Image) Title() string { return WithNumber(x.GetTag(), x.Number(x.GetDigest())) }
+
+// WithNumber returns a text such as "wiki:latest (1.9.0)". The number may be empty.
+func WithNumber(tag, number string) string {
+	if number == "" {
+		return tag
+	}
+	return tag + " (" + number + ")"
+}
+
+// Newer returns the newer tags, or else the other version behind the same tag.
+func (x *Image) Newer() []string {
+	newest := x.Number(x.GetFinding().GetNewestDigest())
+	if newest != "" && newest != x.Number(x.GetDigest()) {
+		return []string{newest}
+	}
+	return x.GetFinding().GetNewerVersions()
+}

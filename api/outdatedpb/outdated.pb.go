@@ -488,7 +488,10 @@ type Finding struct {
 	// has_successor says that there is a newer tag with the same major version, and the same format of a database's files.
 	HasSuccessor bool `protobuf:"varint,1000,opt,name=has_successor,json=hasSuccessor,proto3" json:"has_successor,omitempty"`
 	// followed has the newer tags that the app follows, highest first.
-	Followed      []*Version `protobuf:"bytes,1001,rep,name=followed,proto3" json:"followed,omitempty"`
+	Followed []*Version `protobuf:"bytes,1001,rep,name=followed,proto3" json:"followed,omitempty"`
+	// numbers has the versions behind a tag such as "latest", by the two digests. A version is empty if none was found.
+	// Since node version 9.
+	Numbers       map[string]string `protobuf:"bytes,1100,rep,name=numbers,proto3" json:"numbers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -607,6 +610,13 @@ func (x *Finding) GetFollowed() []*Version {
 	return nil
 }
 
+func (x *Finding) GetNumbers() map[string]string {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
 // ListRequest selects workspaces. An empty field matches all, except for forks and previews.
 type ListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -713,7 +723,10 @@ type ReportRequest struct {
 	// tried has the digests of the newer tags that the job tries, by app. Since node version 8.
 	Tried map[string]string `protobuf:"bytes,1000,rep,name=tried,proto3" json:"tried,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// rehearsed identifies the serving versions and the builds whose rehearsal has passed. Since node version 8.
-	Rehearsed     string `protobuf:"bytes,1001,opt,name=rehearsed,proto3" json:"rehearsed,omitempty"`
+	Rehearsed string `protobuf:"bytes,1001,opt,name=rehearsed,proto3" json:"rehearsed,omitempty"`
+	// acquitted has the digests, by app, that count as untried again, because another app has made their update fail. Since
+	// node version 9.
+	Acquitted     map[string]string `protobuf:"bytes,1100,rep,name=acquitted,proto3" json:"acquitted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,6 +794,13 @@ func (x *ReportRequest) GetRehearsed() string {
 		return x.Rehearsed
 	}
 	return ""
+}
+
+func (x *ReportRequest) GetAcquitted() map[string]string {
+	if x != nil {
+		return x.Acquitted
+	}
+	return nil
 }
 
 type ReportResponse struct {
@@ -961,7 +981,7 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\tR\x06number\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12>\n" +
-	"\rfirst_seen_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vfirstSeenAt\"\xdc\x03\n" +
+	"\rfirst_seen_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vfirstSeenAt\"\xe2\x04\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\x03tag\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x03tag\x12\x16\n" +
@@ -975,22 +995,30 @@ const file_api_outdatedpb_outdated_proto_rawDesc = "" +
 	"\x13versions_checked_at\x18\x8e\a \x01(\v2\x1a.google.protobuf.TimestampR\x11versionsCheckedAt\x12\x1e\n" +
 	"\x06caveat\x18\x8f\a \x01(\tB\x05\xf8\xe0\x18\x80\bR\x06caveat\x12$\n" +
 	"\rhas_successor\x18\xe8\a \x01(\bR\fhasSuccessor\x12=\n" +
-	"\bfollowed\x18\xe9\a \x03(\v2\x1a.waypoint.outdated.VersionB\x04\x80\xe1\x18\bR\bfollowed\"E\n" +
+	"\bfollowed\x18\xe9\a \x03(\v2\x1a.waypoint.outdated.VersionB\x04\x80\xe1\x18\bR\bfollowed\x12H\n" +
+	"\anumbers\x18\xcc\b \x03(\v2'.waypoint.outdated.Finding.NumbersEntryB\x04\x80\xe1\x18\x02R\anumbers\x1a:\n" +
+	"\fNumbersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"E\n" +
 	"\vListRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"L\n" +
 	"\fListResponse\x12<\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x1c.waypoint.outdated.WorkspaceR\n" +
-	"workspaces\"\xbc\x02\n" +
+	"workspaces\"\xd1\x03\n" +
 	"\rReportRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12=\n" +
 	"\bfindings\x18\x02 \x03(\v2\x1a.waypoint.outdated.FindingB\x05\x80\xe1\x18\x80\bR\bfindings\x12\x16\n" +
 	"\x06trying\x18\x03 \x01(\bR\x06trying\x12I\n" +
 	"\x05tried\x18\xe8\a \x03(\v2+.waypoint.outdated.ReportRequest.TriedEntryB\x05\x80\xe1\x18\x80\bR\x05tried\x12\x1d\n" +
-	"\trehearsed\x18\xe9\a \x01(\tR\trehearsed\x1a8\n" +
+	"\trehearsed\x18\xe9\a \x01(\tR\trehearsed\x12U\n" +
+	"\tacquitted\x18\xcc\b \x03(\v2/.waypoint.outdated.ReportRequest.AcquittedEntryB\x05\x80\xe1\x18\x80\bR\tacquitted\x1a8\n" +
 	"\n" +
 	"TriedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
+	"\x0eAcquittedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x10\n" +
 	"\x0eReportResponse\"\xad\x01\n" +
@@ -1030,7 +1058,7 @@ func file_api_outdatedpb_outdated_proto_rawDescGZIP() []byte {
 }
 
 var file_api_outdatedpb_outdated_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_outdatedpb_outdated_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_api_outdatedpb_outdated_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_api_outdatedpb_outdated_proto_goTypes = []any{
 	(State)(0),                    // 0: waypoint.outdated.State
 	(*Workspace)(nil),             // 1: waypoint.outdated.Workspace
@@ -1044,42 +1072,46 @@ var file_api_outdatedpb_outdated_proto_goTypes = []any{
 	(*ReportResponse)(nil),        // 9: waypoint.outdated.ReportResponse
 	(*ConfigureRequest)(nil),      // 10: waypoint.outdated.ConfigureRequest
 	(*ConfigureResponse)(nil),     // 11: waypoint.outdated.ConfigureResponse
-	nil,                           // 12: waypoint.outdated.ReportRequest.TriedEntry
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
-	(*deploymentpb.Base)(nil),     // 15: waypoint.deployment.Base
-	(*deploymentpb.Fence)(nil),    // 16: waypoint.deployment.Fence
+	nil,                           // 12: waypoint.outdated.Finding.NumbersEntry
+	nil,                           // 13: waypoint.outdated.ReportRequest.TriedEntry
+	nil,                           // 14: waypoint.outdated.ReportRequest.AcquittedEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*deploymentpb.Base)(nil),     // 17: waypoint.deployment.Base
+	(*deploymentpb.Fence)(nil),    // 18: waypoint.deployment.Fence
 }
 var file_api_outdatedpb_outdated_proto_depIdxs = []int32{
 	3,  // 0: waypoint.outdated.Workspace.images:type_name -> waypoint.outdated.Image
-	13, // 1: waypoint.outdated.Workspace.checked_at:type_name -> google.protobuf.Timestamp
+	15, // 1: waypoint.outdated.Workspace.checked_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: waypoint.outdated.Workspace.window:type_name -> waypoint.outdated.Window
-	13, // 3: waypoint.outdated.Workspace.window_since:type_name -> google.protobuf.Timestamp
-	14, // 4: waypoint.outdated.Window.min_age:type_name -> google.protobuf.Duration
+	15, // 3: waypoint.outdated.Workspace.window_since:type_name -> google.protobuf.Timestamp
+	16, // 4: waypoint.outdated.Window.min_age:type_name -> google.protobuf.Duration
 	0,  // 5: waypoint.outdated.Image.state:type_name -> waypoint.outdated.State
 	5,  // 6: waypoint.outdated.Image.finding:type_name -> waypoint.outdated.Finding
-	13, // 7: waypoint.outdated.Image.first_seen_at:type_name -> google.protobuf.Timestamp
-	13, // 8: waypoint.outdated.Image.outdated_since:type_name -> google.protobuf.Timestamp
-	15, // 9: waypoint.outdated.Image.bases:type_name -> waypoint.deployment.Base
-	13, // 10: waypoint.outdated.Version.first_seen_at:type_name -> google.protobuf.Timestamp
-	13, // 11: waypoint.outdated.Finding.versions_checked_at:type_name -> google.protobuf.Timestamp
+	15, // 7: waypoint.outdated.Image.first_seen_at:type_name -> google.protobuf.Timestamp
+	15, // 8: waypoint.outdated.Image.outdated_since:type_name -> google.protobuf.Timestamp
+	17, // 9: waypoint.outdated.Image.bases:type_name -> waypoint.deployment.Base
+	15, // 10: waypoint.outdated.Version.first_seen_at:type_name -> google.protobuf.Timestamp
+	15, // 11: waypoint.outdated.Finding.versions_checked_at:type_name -> google.protobuf.Timestamp
 	4,  // 12: waypoint.outdated.Finding.followed:type_name -> waypoint.outdated.Version
-	1,  // 13: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
-	16, // 14: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
-	5,  // 15: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
-	12, // 16: waypoint.outdated.ReportRequest.tried:type_name -> waypoint.outdated.ReportRequest.TriedEntry
-	2,  // 17: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
-	6,  // 18: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
-	8,  // 19: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
-	10, // 20: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
-	7,  // 21: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
-	9,  // 22: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
-	11, // 23: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
-	21, // [21:24] is the sub-list for method output_type
-	18, // [18:21] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 13: waypoint.outdated.Finding.numbers:type_name -> waypoint.outdated.Finding.NumbersEntry
+	1,  // 14: waypoint.outdated.ListResponse.workspaces:type_name -> waypoint.outdated.Workspace
+	18, // 15: waypoint.outdated.ReportRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 16: waypoint.outdated.ReportRequest.findings:type_name -> waypoint.outdated.Finding
+	13, // 17: waypoint.outdated.ReportRequest.tried:type_name -> waypoint.outdated.ReportRequest.TriedEntry
+	14, // 18: waypoint.outdated.ReportRequest.acquitted:type_name -> waypoint.outdated.ReportRequest.AcquittedEntry
+	2,  // 19: waypoint.outdated.ConfigureRequest.window:type_name -> waypoint.outdated.Window
+	6,  // 20: waypoint.outdated.OutdatedService.List:input_type -> waypoint.outdated.ListRequest
+	8,  // 21: waypoint.outdated.OutdatedService.Report:input_type -> waypoint.outdated.ReportRequest
+	10, // 22: waypoint.outdated.OutdatedService.Configure:input_type -> waypoint.outdated.ConfigureRequest
+	7,  // 23: waypoint.outdated.OutdatedService.List:output_type -> waypoint.outdated.ListResponse
+	9,  // 24: waypoint.outdated.OutdatedService.Report:output_type -> waypoint.outdated.ReportResponse
+	11, // 25: waypoint.outdated.OutdatedService.Configure:output_type -> waypoint.outdated.ConfigureResponse
+	23, // [23:26] is the sub-list for method output_type
+	20, // [20:23] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_api_outdatedpb_outdated_proto_init() }
@@ -1094,7 +1126,7 @@ func file_api_outdatedpb_outdated_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_outdatedpb_outdated_proto_rawDesc), len(file_api_outdatedpb_outdated_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

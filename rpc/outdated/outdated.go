@@ -62,6 +62,11 @@ func (s *Service) Report(ctx context.Context, req *outdatedpb.ReportRequest) (*o
 			found.VersionsCheckedAt = nil
 		}
 	}
+	if tx.Meta().NodeVersion < 9 {
+		for _, found := range req.GetFindings() {
+			found.Numbers = nil
+		}
+	}
 	report := &commandpb.ImagesReport{Request: req}
 	_, err = s.cfg.State.Write(ctx, &commandpb.Command_ImagesReport{ImagesReport: report})
 	return &outdatedpb.ReportResponse{}, err
