@@ -188,7 +188,7 @@ func TestDigestComesFromGetIfHeadHasNone(t *testing.T) {
 
 func TestLookupStopsAtARateLimit(t *testing.T) {
 	inAnHour := time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)
-	for header, want := range map[string]int64{"": 1, "3600": 1, inAnHour: 1, "1": 2} {
+	for header, want := range map[string]int64{"": 2, "3600": 1, inAnHour: 1, "1": 2} {
 		var requests atomic.Int64
 		host := serve(t, "127.0.0.1", (*httptest.Server).Start, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/v2/" {

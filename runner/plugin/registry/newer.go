@@ -66,14 +66,19 @@ func (l *Lookup) listVersions(ctx context.Context, q Query) (_ name.Reference, c
 	if !ok {
 		return nil, version{}, nil, nil
 	}
+	tags, err = l.listTags(ctx, q, ref, current.tag)
+	return ref, current, tags, err
+}
+
+// listTags returns the tags with a version. It may leave out some that are older than a tag.
+func (l *Lookup) listTags(ctx context.Context, q Query, ref name.Reference, from string) ([]string, error) {
 	key := question{what: "list the versions of", subject: ref.Context().Name(), timeout: listTimeout}
 	var list tagList
 	if ref.Context().RegistryStr() == registryByAge {
 		key.subject = ref.Name()
-		list.skipTo = current.tag
+		list.skipTo = from
 	}
-	tags, err = l.ask(ctx, q, key, ref, list.read)
-	return ref, current, tags, err
+	return l.ask(ctx, q, key, ref, list.read)
 }
 
 func (l *Lookup) search(ctx context.Context, q Query, ref name.Reference, current version) *versionSearch {

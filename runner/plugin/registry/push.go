@@ -18,6 +18,8 @@ import (
 // entrypoint to the image on the way.
 type Push struct {
 	Engine Engine // the Docker engine, from which images that it has built are read
+	// OnePlatform takes only the image for this machine from an index.
+	OnePlatform bool
 }
 
 var (
@@ -81,6 +83,9 @@ func (p Push) push(ctx context.Context, req *plugin.PushRequest, body *PushBody)
 	content := p.pushedByEngine(ctx, req, target)
 	if content == nil {
 		content, err = p.open(ctx, req, temp.Path)
+	}
+	if err == nil && p.OnePlatform {
+		content, err = forThisMachine(content)
 	}
 	if err != nil {
 		return nil, err

@@ -13,12 +13,14 @@ import (
 const (
 	// maxRetryAfter is the longest pause that a lookup makes for a registry.
 	maxRetryAfter = 20 * time.Second
+	// RetryPause is the pause after the status 429 of a registry that names none.
+	RetryPause = 2 * time.Second
 	// maxAnswer is how many bytes of one answer a lookup reads. Some registries list all tags in one answer.
 	maxAnswer = 64 << 20
 )
 
-// rateLimited is a transport for requests that can be put off. After the status 429 it repeats a request once, if the
-// server asks for a short pause. Otherwise it sends nothing more to that server.
+// rateLimited is a transport for requests that can be put off. After the status 429 it repeats a request once, unless the
+// server asks for a long pause. After that, it sends nothing more to that server.
 type rateLimited struct {
 	next    http.RoundTripper
 	refused *sync.Map // has the errors of such servers by their hosts
@@ -43,7 +45,10 @@ func (r rateLimited) send(req *http.Request, mayRepeat bool) (*http.Response, er
 	}
 	resp.Body.Close()
 	pause, isKnown := retryAfter(resp.Header.Get("Retry-After"))
-	if mayRepeat && isKnown && pause <= maxRetryAfter {
+	if mayRepeat && pause <= maxRetryAfter {
+		if !isKnown {
+			pause = RetryPause
+		}
 		if err := task.Sleep(req.Context(), pause); err != nil {
 			return nil, err
 		}

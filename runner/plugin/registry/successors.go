@@ -18,14 +18,17 @@ import (
 // buildCounter matches the end of a tag that counts the builds of one version, as in "4.0.9-ls99" and "2.1.0-debian-12-r7".
 var buildCounter = regexp.MustCompile(`-(ls|r|build)\d+$`)
 
+// yearAndMonth matches a calendar version by its zero. Each of those is a release of its own, as a major version is.
+var yearAndMonth = regexp.MustCompile(`(^|:)v?[12]\d\.0[1-9]([.-][^:/]*)?$`)
+
 // Successor is a newer tag of an image.
 type Successor struct {
 	Image  string // the whole name
 	Number string // as VersionOf returns it
 }
 
-// VersionOf returns the number of an image's version, such as "1.2.3" for "v1.2.3-cuda", and its publisher. That is the
-// owner of the repository or, for Docker's official images, the repository itself. Both are empty if the tag has no version.
+// VersionOf returns the number of an image's version, such as "1.2.3" for "v1.2.3-cuda", and its publisher. Both are empty
+// if the tag has no version.
 func VersionOf(image string) (publisher, number string) {
 	ref, err := parse("docker-pull", image)
 	if err != nil {
@@ -35,13 +38,24 @@ func VersionOf(image string) (publisher, number string) {
 	if !ok {
 		return "", ""
 	}
-	publisher = ref.Context().Name()
-	isOfficial := ref.Context().RegistryStr() == name.DefaultRegistry && path.Dir(ref.Context().RepositoryStr()) == "library"
-	if !isOfficial {
-		publisher = path.Dir(publisher)
-	}
-	return publisher, v.number()
+	return PublisherOf(image), v.number()
 }
+
+// PublisherOf returns the owner of an image's repository or, for Docker's official images, the repository itself.
+func PublisherOf(image string) string {
+	ref, err := parse("docker-pull", image)
+	if err != nil {
+		return ""
+	}
+	repository := ref.Context()
+	if repository.RegistryStr() == name.DefaultRegistry && path.Dir(repository.RepositoryStr()) == "library" {
+		return repository.Name()
+	}
+	return path.Dir(repository.Name())
+}
+
+// HasMonth reports whether one of some images or tags has a version such as "24.04".
+func HasMonth(tags ...string) bool { return slices.ContainsFunc(tags, yearAndMonth.MatchString) }
 
 // Successors returns the newer tags that begin with the same one or two numbers as the image's tag, and are of the same
 // variant. The highest comes first, and each version has one tag.
@@ -78,6 +92,9 @@ func (v version) number() string {
 
 // upgrades is like Lookup.Successors for a list of tags.
 func (v version) upgrades(tags []string, sameNumbers int) []version {
+	if len(v.numbers) > 1 && HasMonth(tags...) {
+		sameNumbers = 2
+	}
 	if len(v.numbers) < sameNumbers || prereleasePattern.MatchString(v.suffix) {
 		return nil
 	}
