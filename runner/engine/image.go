@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/errs"
+	"waypoint/internal/task"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/registry"
 )
@@ -245,9 +247,23 @@ func (s ImageStore) fetch(ctx context.Context, name string, a *plugin.Artifact, 
 	return err
 }
 
-// Pull pulls an artifact's image by a name. Unless timeout is 0, Pull gives up if the registry has not found the image
-// within that time. The download itself has no time limit. The digest is empty if the engine does not report it.
+// Pull is pullOnce, but tries a second time after the status 429. Engines do not pass on how long a registry wants them
+// to wait.
 func (s ImageStore) Pull(
+	ctx context.Context, name string, a *plugin.Artifact, timeout time.Duration, output io.Writer,
+) (digest string, err error) {
+	digest, err = s.pullOnce(ctx, name, a, timeout, output)
+	if err != nil && tooManyRequests.MatchString(err.Error()) && task.Sleep(ctx, registry.RetryPause) == nil {
+		return s.pullOnce(ctx, name, a, timeout, output)
+	}
+	return digest, err
+}
+
+var tooManyRequests = regexp.MustCompile(`(?i)too ?many ?requests|\bHTTP 429\b`)
+
+// pullOnce pulls an artifact's image by a name. Unless timeout is 0, it gives up if the registry has not found the image
+// within that time. The download itself has no time limit. The digest is empty if the engine does not report it.
+func (s ImageStore) pullOnce(
 	ctx context.Context, name string, a *plugin.Artifact, timeout time.Duration, output io.Writer,
 ) (digest string, err error) {
 	login, err := registry.JobLogin(ctx, name, a)
@@ -269,7 +285,7 @@ func (s ImageStore) Pull(
 		timer.Stop()
 	}
 	if err == nil {
-		digest, err = awaitPull(ctx, pull)
+		digest, err = awaitPull(ctx, pull, output)
 	}
 	if err != nil {
 		cause := cmp.Or(context.Cause(ctx), err)
@@ -279,7 +295,9 @@ func (s ImageStore) Pull(
 	return digest, nil
 }
 
-func awaitPull(ctx context.Context, pull client.ImagePullResponse) (digest string, err error) {
+// awaitPull returns the digest of a pulled image. From time to time it says how far the engine is.
+func awaitPull(ctx context.Context, pull client.ImagePullResponse, output io.Writer) (digest string, err error) {
+	progress := newPullProgress()
 	for message, err := range pull.JSONMessages(ctx) {
 		if err != nil {
 			return "", err
@@ -289,6 +307,10 @@ func awaitPull(ctx context.Context, pull client.ImagePullResponse) (digest strin
 		}
 		if reported, ok := strings.CutPrefix(message.Status, "Digest: "); ok {
 			digest = reported
+		}
+		if message.Progress != nil {
+			progress.note(message.Status, message.ID, message.Progress.Current)
+			progress.report(output)
 		}
 	}
 	return digest, nil

@@ -14,6 +14,9 @@ import (
 	"waypoint/runner/plugin/registry"
 )
 
+// largeImage is the size from which an image is worth another request to its registry, which may count that as a pull.
+const largeImage = 64 << 20
+
 // swarmImage is the image of a service.
 type swarmImage struct {
 	*registry.Shared
@@ -96,7 +99,7 @@ func shareTag(ctx context.Context, e *engine.Engine, req *plugin.DeployRequest) 
 		if inRegistry && own.Incomplete {
 			return shareArtifact(ctx, req, source) // The engine cannot save its copy.
 		}
-		return shareOwn(ctx, req, own)
+		return sharePulled(ctx, req, own)
 	}
 	if !inRegistry && own.Name != source.Image.Name {
 		source = &plugin.Artifact{Image: &plugin.Image{Name: own.ID}} // The tag has moved on.
@@ -116,6 +119,26 @@ func shareArtifact(ctx context.Context, req *plugin.DeployRequest, a *plugin.Art
 	push := &plugin.PushRequest{App: req.App, Artifact: a, Entrypoint: req.Entrypoint.Binary, Output: req.Output}
 	shared, err := registry.Push{Engine: engine.Images{}}.Share(ctx, push, req.ID)
 	return swarmImage{Shared: shared}, err
+}
+
+// sharePulled is shareOwn for an image that the engine may have pulled. The layers of a large one are copied as its
+// registry has them, because an export reads and compresses all of them, also those that the machines have already.
+func sharePulled(ctx context.Context, req *plugin.DeployRequest, own *engine.Image) (swarmImage, error) {
+	tag := req.Artifact.Image
+	digest := own.DigestIn(tag.Name)
+	if digest == "" || own.Size < largeImage || req.Entrypoint.Binary == nil {
+		return shareOwn(ctx, req, own)
+	}
+
+	pinned := *req.Artifact
+	pinned.Image = &plugin.Image{Name: engine.WithDigest(tag.Name, digest), Digest: digest, Pushed: true, Login: tag.Login}
+	push := &plugin.PushRequest{App: req.App, Artifact: &pinned, Entrypoint: req.Entrypoint.Binary, Output: req.Output}
+	shared, err := registry.Push{Engine: engine.Images{}, OnePlatform: true}.Share(ctx, push, req.ID)
+	if err == nil || ctx.Err() != nil {
+		return swarmImage{Shared: shared}, err
+	}
+	engine.ReportFallback(req.Output, own, err)
+	return shareOwn(ctx, req, own)
 }
 
 // shareOwn gives the other machines the image that this engine has.
