@@ -166,7 +166,7 @@ func showImages(out io.Writer, env *cli.Env, w *outdatedpb.Workspace) error {
 	fmt.Fprintf(out, "%s:\n", output.Escape(title))
 	table := output.NewTable("NAME", "IMAGE", "STATUS", "NEWER VERSIONS")
 	for _, image := range w.GetImages() {
-		table.Row(image.GetName(), image.GetTag(), image.Summary(), strings.Join(image.GetFinding().GetNewerVersions(), ", "))
+		table.Row(image.GetName(), image.Title(), image.Summary(), strings.Join(image.Newer(), ", "))
 		reason := strings.TrimSpace(image.GetNote() + " " + image.Failure())
 		table.Below(strings.TrimSpace(reason + "\n" + image.GetFinding().GetCaveat()))
 	}

@@ -28,8 +28,9 @@ also fails if an image's HEALTHCHECK no longer passes, if recently visited paths
 image's VOLUME no longer matches where the data is mounted.
 
 With -follow=patch, an app at 1.2.3 moves to 1.2.4. With -follow=minor, it can also move to 1.3.0. The major version
-and a database's file format never change. Images that share a version are updated together. A later "waypoint up"
-keeps the newer tag until you change the tag in the project file.
+and a database's file format never change, also behind a tag such as "latest" if its versions are known. A minor
+version of 0.x needs a rehearsal first. Images that share a version are updated together. A later "waypoint up" keeps
+the newer tag until you change the tag in the project file.
 
 If an app's registry is unreachable, that app is skipped. The other apps are updated, and the exit code is 1.
 

@@ -13,6 +13,7 @@ import (
 	"waypoint/errs"
 	"waypoint/runner/data"
 	"waypoint/runner/hold"
+	"waypoint/runner/imagecheck"
 	"waypoint/runner/projectfile"
 )
 
@@ -33,7 +34,7 @@ type atomicUpdate struct {
 	// interrupt takes the place of the attempt's cancellation, so that the attempt can still revert the update.
 	interrupt context.CancelCauseFunc
 
-	isRehearsed bool // a rehearsal of the same builds has passed
+	rehearsal *imagecheck.Proof // nil unless a rehearsal of the same builds has passed
 	// isForced lets a restore go on although its way back is incomplete, or its apps do not start.
 	isForced bool
 	unwell   error // what such a restore has found wrong with the apps
@@ -44,9 +45,9 @@ type atomicUpdate struct {
 
 // atomicChange is what an atomic update does while its workspace is held.
 type atomicChange struct {
-	run         func(context.Context) error
-	unchanged   map[string]hold.Mode // see stopForChange
-	isRehearsed bool                 // see atomicUpdate
+	run       func(context.Context) error
+	unchanged map[string]hold.Mode // see stopForChange
+	rehearsal *imagecheck.Proof    // see atomicUpdate
 }
 
 // atomically holds the job's workspace, stops its apps, and runs a change. Afterward it starts the apps that are still
@@ -76,7 +77,7 @@ func atomically(ctx context.Context, o *operation, change atomicChange) error {
 	defer interrupt(nil)
 	u := &atomicUpdate{id: o.Fence.GetJobId(), wasUnready: unready, before: before, interrupt: interrupt}
 	u.isForced = o.Spec.IsForcedRestore()
-	u.isRehearsed = change.isRehearsed
+	u.rehearsal = change.rehearsal
 	u.stopper = newStopper(o, map[string]hold.Mode{})
 	o.attempt.setUpdate(u)
 	err = tryChange(changeCtx, o, change)

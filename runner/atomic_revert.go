@@ -128,7 +128,9 @@ func awaitEarlierVersions(ctx context.Context, o *operation) (message string, _ 
 	u := o.attempt.update
 	limited, cancel := context.WithTimeout(ctx, cmp.Or(o.config.undoWait, healthyDeadline))
 	defer cancel()
-	_ = awaitRunning(limited, o, serving) // The next step finds all apps that are late.
+	if awaitRunning(limited, o, serving) == nil { // The next step finds all apps that are late.
+		u.before.awaitStart(ctx, o, serving)
+	}
 	unready, err := findUnready(ctx, o)
 	if err != nil {
 		return unknown, fmt.Errorf("the state of the apps is unknown: %w", err)

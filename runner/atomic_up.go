@@ -184,7 +184,7 @@ func prepareDeployment(ctx context.Context, s *deployStage, record *deploymentpb
 	if mayWorkLater && (errs.Is(err, errs.Conflict) || errs.Is(err, errs.NotFound)) {
 		return nil, nil
 	}
-	if err == nil {
+	if err == nil && !s.Spec.GetRehearsal() {
 		err = checkPlanRevertible(s, plan)
 	}
 	preparer, ok := platform.(plugin.Preparer)

@@ -14,10 +14,8 @@ import (
 	"waypoint/errs"
 	"waypoint/internal/clock"
 	"waypoint/internal/task"
-	"waypoint/runner/datacheck"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
-	"waypoint/runner/projectfile"
 )
 
 // This file finds out whether the apps of a held workspace, or those of a rehearsal, work.
@@ -138,10 +136,28 @@ func healthySince(ctx context.Context, o *operation, serving []*deploymentpb.Dep
 	return cmp.Or(since, time.Now())
 }
 
+// runningSince returns when the last instance of the job's new versions has started. In doubt, that is now.
+func runningSince(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) (since time.Time) {
+	for _, d := range serving {
+		if d.GetFence().GetJobId() != o.Fence.GetJobId() {
+			continue
+		}
+		rows, _ := o.deployment(d).instances(ctx, true) // Without them, the time is in doubt.
+		for _, row := range rows {
+			since = clock.Later(since, row.GetStartedAt().AsTime())
+		}
+	}
+
+	if since.IsZero() || since.After(time.Now()) { // The servers have other clocks.
+		return time.Now()
+	}
+	return since
+}
+
 // isProven reports whether the update's builds have passed a rehearsal, and each changed app has passed a check at its
 // first start. The update may be nil.
 func (u *atomicUpdate) isProven(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) bool {
-	if u == nil || !u.isRehearsed {
+	if u == nil || u.rehearsal == nil {
 		return false
 	}
 	return !slices.ContainsFunc(u.expectedReady(serving), func(d *deploymentpb.Deployment) bool {
@@ -155,7 +171,8 @@ func (u *atomicUpdate) isProven(ctx context.Context, o *operation, serving []*de
 }
 
 // verifyApps waits until the changed apps have run for minHealthyTime, and all apps have stayed ready for minReadyTime.
-// Proven apps need only be ready. An app that is not ready meanwhile begins the longer time anew. It fails as soon as an instance crashes.
+// Proven apps need only be ready, and to have run for as long as their start took in the fork. An app that is not ready
+// meanwhile begins the longer time anew. It fails as soon as an instance crashes.
 func verifyApps(ctx context.Context, o *operation) (string, error) {
 	serving, err := servingDeployments(ctx, o)
 	if err != nil {
@@ -168,10 +185,10 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 	end := clock.Later(healthySince(ctx, o, serving).Add(wanted), time.Now().Add(min(wanted, minReadyTime)))
 	message := fmt.Sprintf("the apps are ready, and the changed ones have run for %s", wanted)
 	if o.attempt.update.isProven(ctx, o, serving) {
-		end = time.Time{}
+		end = runningSince(ctx, o, serving).Add(o.attempt.update.rehearsal.StartTime)
 		message = "the apps are ready, and the changed ones have passed a rehearsal and their checks"
 	}
-	deadline := time.Now().Add(healthyDeadline)
+	deadline := clock.Later(end, time.Now().Add(healthyDeadline))
 	crashes := map[string]int{}
 	for {
 		for _, d := range o.attempt.update.expectedReady(serving) {
@@ -185,7 +202,7 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 			case time.Now().After(deadline):
 				return "", cmp.Or(err, errUnwell(d, "has not stayed ready"))
 			default:
-				end = time.Now().Add(wanted)
+				end = clock.Later(end, time.Now().Add(wanted))
 			}
 		}
 		if time.Now().After(end) {
@@ -195,28 +212,6 @@ func verifyApps(ctx context.Context, o *operation) (string, error) {
 			return "", context.Cause(ctx)
 		}
 	}
-}
-
-// rehearseApps deploys apps in the fork of a rehearsal, and verifies them as an atomic update would. It also compares the data.
-func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) error {
-	before, err := takeBaseline(ctx, p.operation)
-	if err != nil {
-		return err
-	}
-	data, err := datacheck.Take(ctx, p.Job)
-	if err != nil {
-		return err
-	}
-	if err := p.startApps(ctx, apps); err != nil {
-		return err
-	}
-	if err := before.compare(ctx, p.operation); err != nil {
-		return err
-	}
-	if err := p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, p.operation) }); err != nil {
-		return err
-	}
-	return data.Compare(ctx)
 }
 
 // hasRisen reports whether a counter is higher than it was before.

@@ -15,12 +15,17 @@ import (
 	"waypoint/internal/amount"
 	"waypoint/internal/task"
 	"waypoint/runner/probe"
+	"waypoint/runner/rehearsal"
 )
 
 // This file compares the apps after an update with those before it, by the checks of their images and by recent paths.
 
-// settleTime is how long an app may do worse although nothing says that it is still starting.
-const settleTime = 20 * time.Second
+const (
+	// settleTime is how long an app may do worse although nothing says that it is still starting.
+	settleTime = 20 * time.Second
+	// glanceLimit is how long a restore looks at the apps that it replaces. They may hang.
+	glanceLimit = 5 * time.Second
+)
 
 // baseline is what has worked before an update, by app. Nothing is compared with a nil baseline.
 type baseline map[string]*appCheck
@@ -28,11 +33,15 @@ type baseline map[string]*appCheck
 // appCheck has what one app must do as before.
 type appCheck struct {
 	sample    *probe.Sample
-	paths     []probe.Path // those that are compared; Worse marks the ones that have not answered as before yet
-	hasPassed bool         // the HEALTHCHECK of the old image has passed
+	working   []probe.Path
+	hasPassed bool // the HEALTHCHECK of the old image has passed
+	// onlyWaits uses the paths only to see the end of a start. A rehearsal's report judges them, and restored data may
+	// lack some of them.
+	onlyWaits bool
 
 	// The other fields are about the version after the update.
 	deployment deployment
+	paths      []probe.Path              // those that are compared; Worse marks the ones that have not answered as before yet
 	image      *deploymentpb.HealthCheck // nil once it has passed
 	clock      *slowStart
 	namedHost  string         // a public host of another app that this one may call, which waits during the hold
@@ -41,10 +50,11 @@ type appCheck struct {
 	isStarting bool           // the fault is one that apps have while they start
 }
 
-// takeBaseline checks the serving apps, if the job deploys new versions. In a fork, package rehearsal requests the paths.
+// takeBaseline checks the serving apps, if the job deploys new versions or restores data.
 func takeBaseline(ctx context.Context, o *operation) (baseline, error) {
-	op := o.Spec.GetOperation()
-	if o.Spec.GetSkipChecks() || (op != jobpb.Operation_OPERATION_UP && op != jobpb.Operation_OPERATION_UPDATE) {
+	op, restores := o.Spec.GetOperation(), o.Spec.RollsBackData()
+	deploys := op == jobpb.Operation_OPERATION_UP || op == jobpb.Operation_OPERATION_UPDATE
+	if o.Spec.GetSkipChecks() || (!deploys && !restores) {
 		return nil, nil
 	}
 	serving, err := servingDeployments(ctx, o)
@@ -52,28 +62,47 @@ func takeBaseline(ctx context.Context, o *operation) (baseline, error) {
 	if err != nil || len(serving) == 0 {
 		return nil, err
 	}
-	b := baseline{}
+
+	if restores {
+		limited, cancel := context.WithTimeout(ctx, glanceLimit)
+		defer cancel()
+		b, _ := measureApps(limited, o, serving) // A broken site must not keep its restore from starting.
+		return b, nil
+	}
+
+	var b baseline
 	err = o.Stage("check", "", func() (_ string, err error) {
-		sample := &probe.Sample{}
-		if !o.Spec.GetRehearsal() {
-			sample, err = probe.TakeSample(ctx, o.Conn, o.AppRef(""))
-			if err != nil {
-				return "", fmt.Errorf("%w; to go on without comparing the versions, add -skip-checks", err)
-			}
+		b, err = measureApps(ctx, o, serving)
+		if err != nil {
+			return "", fmt.Errorf("%w; to go on without comparing the versions, add -skip-checks", err)
 		}
-		if gap := sample.Gap(); gap != "" {
-			o.Printf("%s\n", gap)
-		}
-		var apps task.WaitGroup
-		for _, d := range serving {
-			c := &appCheck{sample: sample}
-			b[d.GetApp().GetApp()] = c
-			apps.Go(func() { c.measure(ctx, o.deployment(d)) })
-		}
-		apps.Wait()
 		return "working now: " + b.count(), context.Cause(ctx)
 	})
 	return b, err
+}
+
+func measureApps(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) (_ baseline, err error) {
+	var sample *probe.Sample
+	if o.Spec.GetRehearsal() {
+		sample = o.attempt.runner.trials.Of(o.Spec).Sample
+	} else if sample, err = probe.TakeSample(ctx, o.Conn, o.AppRef("")); err != nil {
+		return nil, err
+	}
+
+	onlyWaits := o.Spec.GetRehearsal() || o.Spec.RollsBackData()
+	if gap := sample.Gap(); gap != "" && !onlyWaits {
+		o.Printf("%s\n", gap)
+	}
+
+	b := baseline{}
+	var apps task.WaitGroup
+	defer apps.Wait()
+	for _, d := range serving {
+		c := &appCheck{sample: sample, onlyWaits: onlyWaits}
+		b[d.GetApp().GetApp()] = c
+		apps.Go(func() { c.measure(ctx, o.deployment(d)) })
+	}
+	return b, nil
 }
 
 func canBeChecked(d *deploymentpb.Deployment) bool {
@@ -82,7 +111,7 @@ func canBeChecked(d *deploymentpb.Deployment) bool {
 
 // measure notes what works in a serving deployment.
 func (c *appCheck) measure(ctx context.Context, d deployment) {
-	if check, _ := imageCheckOf(ctx, d); check != nil {
+	if check, _ := imageCheckOf(ctx, d); check != nil && !d.Spec.RollsBackData() {
 		err := runCheck(ctx, d, "", check.GetCommand(), check.Limit())
 		c.hasPassed = err == nil
 		if err != nil {
@@ -95,9 +124,10 @@ func (c *appCheck) measure(ctx context.Context, d deployment) {
 		own[i].SetBefore(answer)
 		own[i].Worse = true
 		if !probe.HasFailed(answer.Status) {
-			c.paths = append(c.paths, own[i])
+			c.working = append(c.working, own[i])
 		}
 	}
+	c.paths = c.working
 }
 
 // hasWorked reports whether there is anything to compare. The check may be nil.
@@ -120,7 +150,7 @@ func (b baseline) compare(ctx context.Context, o *operation) error {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(b)), (*appCheck).hasWorked) {
 		return nil
 	}
-	return o.Stage("compare", "", func() (string, error) {
+	return o.Stage(rehearsal.CompareStage, "", func() (string, error) {
 		serving, err := servingDeployments(ctx, o)
 		if err != nil {
 			return "", err
@@ -128,27 +158,57 @@ func (b baseline) compare(ctx context.Context, o *operation) error {
 		if err := awaitRunning(ctx, o, serving); err != nil {
 			return "", err
 		}
-		compared := baseline{}
-		var checks []*appCheck
-		for _, d := range o.attempt.update.expectedReady(serving) {
-			if c := b[d.GetApp().GetApp()]; c != nil && canBeChecked(d) {
-				c.turnTo(ctx, o.deployment(d))
-				compared[d.GetApp().GetApp()] = c
-				checks = append(checks, c)
-			}
+		if o.Spec.RollsBackData() {
+			return b.awaitStart(ctx, o, serving), nil
 		}
+
+		compared, checks := b.turnTo(ctx, o, serving)
 		err = awaitAsBefore(ctx, checks)
+		if o.Spec.GetRehearsal() {
+			return "the apps have finished their start", err
+		}
 		return "as before: " + compared.count(), err
 	})
+}
+
+// awaitStart waits for apps that have earlier data, and says whether their start has ended. It fails for nothing, because
+// there is no better version to go back to.
+func (b baseline) awaitStart(ctx context.Context, o *operation, serving []*deploymentpb.Deployment) string {
+	for _, c := range b {
+		c.onlyWaits, c.hasPassed = true, false
+	}
+
+	_, checks := b.turnTo(ctx, o, serving)
+	if err := awaitAsBefore(ctx, checks); err != nil {
+		o.Printf("Warning: requests go on, although an app may still be starting.\n")
+		return "it is not known whether all apps have finished their start"
+	}
+	return "no app seems to be starting"
+}
+
+// turnTo prepares the checks of the deployments that should be ready, and returns them by app and in order.
+func (b baseline) turnTo(
+	ctx context.Context, o *operation, serving []*deploymentpb.Deployment,
+) (compared baseline, checks []*appCheck) {
+	compared = baseline{}
+	for _, d := range o.attempt.update.expectedReady(serving) {
+		if c := b[d.GetApp().GetApp()]; c != nil && canBeChecked(d) {
+			c.turnTo(ctx, o.deployment(d))
+			compared[d.GetApp().GetApp()] = c
+			checks = append(checks, c)
+		}
+	}
+	return compared, checks
 }
 
 // turnTo prepares the check of the version after the update. It leaves out what that version no longer has.
 func (c *appCheck) turnTo(ctx context.Context, d deployment) {
 	service := d.row.GetService()
-	c.paths = slices.DeleteFunc(c.paths, func(p probe.Path) bool {
+	c.paths = slices.DeleteFunc(slices.Clone(c.working), func(p probe.Path) bool {
 		return service.GetWorker() || (p.Port != 0 && !slices.Contains(service.GetExtraPorts(), p.Port))
 	})
 	c.deployment = d
+	c.image, c.namedHost = nil, ""
 	c.crashes = map[string]int{}
 	c.clock = newSlowStart(d)
 	c.clock.allowed = settleTime
@@ -181,7 +241,7 @@ func awaitAsBefore(ctx context.Context, checks []*appCheck) error {
 		}
 		starting := slices.DeleteFunc(slices.Clone(checks), func(c *appCheck) bool { return !c.isStarting })
 		if isOver {
-			return slices.Concat(starting, checks)[0].failure(ctx)
+			return firstFailure(ctx, slices.Concat(starting, checks))
 		}
 		// The checks themselves make apps log and write, so only what happens in the pause counts as progress.
 		quietSince := time.Now().Add(time.Second)
@@ -203,6 +263,16 @@ func awaitAsBefore(ctx context.Context, checks []*appCheck) error {
 	}
 }
 
+// firstFailure returns the fault of the first app for which that is more than a missing page, or must not be one.
+func firstFailure(ctx context.Context, checks []*appCheck) error {
+	for _, c := range checks {
+		if !c.onlyWaits || c.image != nil || probe.IsStarting(c.paths) {
+			return c.failure(ctx)
+		}
+	}
+	return nil
+}
+
 // look makes the checks that have not passed yet, and prints a new fault.
 func (c *appCheck) look(ctx context.Context) {
 	d := c.deployment
@@ -217,11 +287,12 @@ func (c *appCheck) look(ctx context.Context) {
 		}
 	}
 	c.request(ctx)
-	if slices.ContainsFunc(c.paths, func(p probe.Path) bool { return probe.IsUnavailable(p.After) }) {
+	if probe.IsStarting(c.paths) {
 		c.isStarting = true
 		c.clock.allowed = max(c.clock.allowed, d.row.GetService().StartLimit())
 	}
-	if objection := probe.Objection(c.paths); objection != "" {
+	c.isStarting = c.isStarting || probe.IsMostlyAway(c.paths)
+	if objection := probe.Objection(c.paths); objection != "" && (c.isStarting || !c.onlyWaits) {
 		faults = append(faults, objection)
 	}
 	fault := strings.Join(faults, ", and ")
@@ -266,6 +337,6 @@ func (c *appCheck) failure(ctx context.Context) error {
 	if v, err := readVitals(ctx, d.operation, d.row.GetId()); err == nil {
 		showLastLines(ctx, d.operation, d.row, v.instances)
 	}
-	return errs.New(errs.Conflict, "v%d of %s %s%s (if that is intended, add -skip-checks)",
-		d.row.GetSequence(), d.row.GetApp().GetApp(), c.fault, c.clock.explain())
+	return errs.New(errs.Conflict, "v%d of %s %s%s%s",
+		d.row.GetSequence(), d.row.GetApp().GetApp(), c.fault, c.clock.explain(), jobpb.SkipChecksHint)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/logspb"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
@@ -32,6 +33,9 @@ func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment
 		text := strings.TrimRight(lastOutput(ctx, o, i, lastLines), "\n")
 		if text != "" {
 			o.Printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
+		}
+		if o.Spec.UpdatesImages() {
+			o.UpdateStage(jobpb.OutputStage, d.GetApp().GetApp(), jobpb.StageState_STAGE_STATE_SUCCEEDED, text)
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
 		shortage = cmp.Or(shortage, memoryShortage(text))

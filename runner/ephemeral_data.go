@@ -18,6 +18,8 @@ import (
 // errDataUnconfirmed is like errUnconfirmed, for data outside of volumes.
 var errDataUnconfirmed = errors.New("nothing was changed, because data outside of volumes would be lost")
 
+const uncheckedContainers = "Warning: not all containers were checked for data outside of volumes, which a new version loses.\n"
+
 // answerLook looks at containers for the node, in the background.
 func (s *attachment) answerLook(look *runnerpb.Look) {
 	answer := func() {
@@ -35,12 +37,12 @@ func warnOfEphemeralData(ctx context.Context, p *pipeline, apps []*projectfile.A
 	if p.IsDisposable() || len(p.Registration.GetDeployed().GetApps()) == 0 || !slices.ContainsFunc(apps, isInDocker) {
 		return nil
 	}
-	answer, err := findEphemeralData(ctx, p)
+	answer, err := findEphemeralData(ctx, p.operation)
 	if errs.Is(err, errs.Unimplemented) {
 		return nil
 	}
 	if err != nil || answer.GetIncomplete() {
-		p.Printf("Warning: not all containers were checked for data outside of volumes, which a new version loses.\n")
+		p.Printf(uncheckedContainers)
 	}
 	durability := DurabilityOf(p.project, p.config.Plugins)
 	for _, found := range answer.GetFindings() {
@@ -61,17 +63,17 @@ func warnOfEphemeralData(ctx context.Context, p *pipeline, apps []*projectfile.A
 	return unconfirmed
 }
 
-func findEphemeralData(ctx context.Context, p *pipeline) (*deploymentpb.FindEphemeralDataResponse, error) {
-	req := &deploymentpb.FindEphemeralDataRequest{App: p.AppRef(p.Spec.GetApp())}
+func findEphemeralData(ctx context.Context, o *operation) (*deploymentpb.FindEphemeralDataResponse, error) {
+	req := &deploymentpb.FindEphemeralDataRequest{App: o.AppRef(o.Spec.GetApp())}
 	isComplete := true
-	if p.config.Local { // The servers ask only the permanent runners.
-		ids, err := leftoverStage{p.operation}.recordedIDs(ctx)
+	if o.config.Local { // The servers ask only the permanent runners.
+		ids, err := leftoverStage{o}.recordedIDs(ctx)
 		if err != nil {
 			return nil, err
 		}
-		req.Seen, isComplete = p.attempt.runner.ephemeral.Look(ctx, ids)
+		req.Seen, isComplete = o.attempt.runner.ephemeral.Look(ctx, ids)
 	}
-	answer, err := p.deployments.FindEphemeralData(ctx, req)
+	answer, err := o.deployments.FindEphemeralData(ctx, req)
 	if err == nil && !isComplete {
 		answer.Incomplete = true
 	}

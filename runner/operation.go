@@ -98,7 +98,7 @@ func (o *operation) run(ctx context.Context) error {
 	case jobpb.Operation_OPERATION_WORKSPACE_BACKUP:
 		return data.BackUp(ctx, o.data())
 	case jobpb.Operation_OPERATION_OUTDATED:
-		_, err := imagecheck.Run(ctx, o.Job)
+		_, err := imagecheck.Run(ctx, o.Job, false)
 		return err
 	case jobpb.Operation_OPERATION_UPDATE:
 		return updateImages(ctx, o)

@@ -26,6 +26,7 @@ type imageUpdate struct {
 	*operation
 	check *imagecheck.Check
 	*imagecheck.Plan
+	heldBack error // says which builds were taken out of the plan, and why
 }
 
 // updateImages deploys newer builds of apps from their recipes, or only rehearses that. If there are none, it holds
@@ -37,12 +38,12 @@ func updateImages(ctx context.Context, o *operation) (err error) {
 		return errs.New(errs.Conflict, `the weekly window has passed: wait for the next one, or run "waypoint update"`)
 	}
 	u := &imageUpdate{operation: o}
-	u.check, err = imagecheck.Run(ctx, o.Job)
+	u.check, err = imagecheck.Run(ctx, o.Job, job.IsWeeklyUpdate())
 	if err != nil {
 		return err
 	}
 	defer u.check.PrintCaveats()
-	u.Plan, err = u.check.Choose(ctx, job.IsWeeklyUpdate())
+	u.Plan, err = u.check.Choose(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,14 +55,20 @@ func updateImages(ctx context.Context, o *operation) (err error) {
 		return nil
 	}
 	if o.Spec.OnlyRehearses() {
-		return u.rehearse(ctx)
+		return u.onlyRehearse(ctx)
 	}
 	if err := u.updateApps(ctx); err != nil {
-		return err
+		return errors.Join(err, u.heldBack)
+	}
+	if u.heldBack != nil && len(u.Builds)+len(u.Databases) == 0 {
+		return fmt.Errorf("nothing was changed, because %w", u.heldBack)
 	}
 	err = u.updateDatabases(ctx)
 	if err != nil && len(u.Builds) > 0 {
 		return fmt.Errorf("the apps are updated, but not all databases: %w", err)
+	}
+	if err == nil && u.heldBack != nil {
+		return fmt.Errorf("the other images are updated, but %w", u.heldBack)
 	}
 	if err == nil && u.Unknown != "" && !u.Spec.GetRehearsal() {
 		return errs.New(errs.Conflict, "the other images are updated, but %s", u.Unknown)
@@ -69,26 +76,18 @@ func updateImages(ctx context.Context, o *operation) (err error) {
 	return err
 }
 
-// rehearse tries the builds in a fork. An update goes on without a rehearsal that is not possible.
-func (u *imageUpdate) rehearse(ctx context.Context) error {
-	result := rehearse(ctx, u.operation, u.Builds)
-	switch {
-	case result.Err == nil && u.Spec.GetSkipChecks():
-		return nil
-	case result.Err == nil:
-		return u.check.NoteRehearsed(ctx, u.Plan)
-	case result.IsHarmful:
+// onlyRehearse tries all builds together. Which of several has failed is left to the weekly update to find out.
+func (u *imageUpdate) onlyRehearse(ctx context.Context) error {
+	result := u.try(ctx, u.Builds)
+	if result.IsHarmful && len(u.check.Parts(u.Builds)) == 1 {
 		return errors.Join(result.Err, u.check.NoteTried(ctx, u.Builds...))
-	case result.IsVoid && !u.Spec.OnlyRehearses():
-		u.Printf("Warning: the update is not rehearsed: %v\n", result.Err)
-		return nil
 	}
 	return result.Err
 }
 
 // rehearse tries the job's operation in a fork. The builds are those of an update.
 func rehearse(ctx context.Context, o *operation, builds []*jobpb.Build) rehearsal.Result {
-	result := rehearsal.InJob(ctx, o.Job, builds)
+	result := rehearsal.InJob(ctx, o.Job, &o.attempt.runner.trials, builds)
 	if result.Report != nil && o.Spec.OnlyRehearses() {
 		o.attempt.report = &jobpb.Report{Rehearsal: result.Report.Record()}
 	}
@@ -116,18 +115,8 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 	if len(u.Builds) == 0 {
 		return nil
 	}
-	if !u.Spec.GetRehearsal() {
-		if err := checkRevertible(ctx, u.operation); err != nil {
-			return err
-		}
-	}
-	if err := u.pull(ctx); err != nil {
+	if err := u.sift(ctx); err != nil || len(u.Builds) == 0 {
 		return err
-	}
-	if u.Spec.GetRehearseFirst() {
-		if err := u.rehearse(ctx); err != nil {
-			return err
-		}
 	}
 	present := &checkpointpb.Checkpoint{Workspace: u.Spec.GetWorkspace()}
 	for _, image := range u.check.Workspace.GetImages() {
@@ -139,16 +128,33 @@ func (u *imageUpdate) updateApps(ctx context.Context) error {
 	return r.withPipeline(ctx, u.operation, func(p *pipeline) error { return u.deploy(ctx, p) })
 }
 
+// sift pulls the builds, and takes those out of the plan that must not be installed.
+func (u *imageUpdate) sift(ctx context.Context) error {
+	if u.Spec.GetRehearsal() {
+		return u.pull(ctx)
+	}
+	if err := checkRevertible(ctx, u.operation); err != nil {
+		return err
+	}
+
+	u.checkOutsideData(ctx)
+	if err := u.pull(ctx); err != nil {
+		return err
+	}
+	if u.Spec.GetRehearseFirst() && len(u.Builds) > 0 {
+		if err := u.rehearseFirst(ctx); err != nil {
+			return err
+		}
+	}
+	u.holdBackUnproven()
+	return nil
+}
+
 // pull gets the new builds while the apps still serve.
 func (u *imageUpdate) pull(ctx context.Context) error {
 	for _, build := range u.Builds {
 		err := u.Stage(jobpb.PullStage, build.GetApp(), func() (string, error) {
-			r := u.check.Recipes[build.GetApp()]
-			text := fmt.Sprintf("%s (%.19s)", build.GetImage(), build.GetDigest())
-			if served := r.GetOrigin().GetName(); served != build.GetImage() {
-				text += " instead of " + served
-			}
-			return text, pullBuild(ctx, u.operation, r, build)
+			return u.check.Describe(build), pullBuild(ctx, u.operation, u.check.Recipes[build.GetApp()], build)
 		})
 		if errs.Is(err, errs.Conflict) {
 			// Another major version of a database must not keep back the other apps every week.
@@ -164,9 +170,6 @@ func (u *imageUpdate) pull(ctx context.Context) error {
 // deploy brings the images to the machines, and then changes all apps or none.
 func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 	apps := u.changedApps(p.project)
-	if u.Spec.GetRehearsal() {
-		return rehearseApps(ctx, p, apps)
-	}
 	p.built = map[string]*deploymentpb.Artifact{}
 	prepared := map[string]*preparation{}
 	for _, app := range apps {
@@ -187,20 +190,32 @@ func (u *imageUpdate) deploy(ctx context.Context, p *pipeline) error {
 		maps.Copy(prepared, p.prepared)
 	}
 	p.prepared = prepared
-	change := atomicChange{isRehearsed: u.check.WasRehearsed(u.Plan)}
+	if u.Spec.GetRehearsal() {
+		return rehearseApps(ctx, p, apps)
+	}
+
+	change := atomicChange{rehearsal: u.check.ProofOf(u.Builds)}
 	change.unchanged = stopModes(p, func(app *projectfile.App) bool { return !slices.Contains(apps, app) })
 	apps, err := withUnchanged(ctx, p, apps)
 	if err != nil {
 		return err
 	}
+	var backupID string
 	change.run = func(ctx context.Context) error {
+		backupID = u.attempt.update.checkpoint.GetId()
 		// The builds are noted first, since one of them may take the runner's machine down.
 		if err := u.check.NoteTried(ctx, u.Builds...); err != nil {
 			return err
 		}
 		return p.startApps(ctx, apps)
 	}
-	return atomically(ctx, p.operation, change)
+	if err := atomically(ctx, p.operation, change); err != nil {
+		_ = u.acquitOthers(ctx) // Otherwise they wait for their next builds.
+		return err
+	}
+	u.Printf("To undo the update, with all that is written after it: waypoint restore -project=%s -workspace=%s %s\n",
+		u.Spec.GetProject(), u.Spec.GetWorkspace(), backupID)
+	return nil
 }
 
 // changedApps returns the apps that move, the tasks that these depend on, and the apps whose containers have joined the

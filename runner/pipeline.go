@@ -171,7 +171,7 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		return err
 	}
 	// A renamed app serves under its old name until its successor can start, and keeps serving if a build fails.
-	buildsFirst := p.Spec.GetRemoveOrphans() || p.isParallel(apps) || isAtomic(p)
+	buildsFirst := p.Spec.GetRemoveOrphans() || p.isParallel(apps) || isAtomic(p) || p.Spec.GetRehearsal()
 	if buildsFirst && p.Spec.GetOperation() == jobpb.Operation_OPERATION_UP {
 		if err := p.buildAll(ctx, apps); err != nil {
 			return err
@@ -186,6 +186,9 @@ func (p *pipeline) deployApps(ctx context.Context, apps []*projectfile.App) erro
 		}
 	}
 	if p.Spec.GetRehearsal() {
+		if _, err := prepareApps(ctx, p, apps); err != nil {
+			return err
+		}
 		return rehearseApps(ctx, p, apps)
 	}
 	return p.startApps(ctx, apps)

@@ -25,6 +25,7 @@ import (
 	"waypoint/runner/ephemeral"
 	"waypoint/runner/images"
 	"waypoint/runner/plugin"
+	"waypoint/runner/rehearsal"
 	"waypoint/runner/standby"
 	"waypoint/runner/swarm"
 )
@@ -94,6 +95,7 @@ type Runner struct {
 	standby     *standby.Standby         // is set by Run
 
 	ephemeral      ephemeral.Finder
+	trials         rehearsal.Trials
 	measuringDisks atomic.Bool // reportDisks is measuring, or hangs
 
 	mu        sync.Mutex

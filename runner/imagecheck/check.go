@@ -41,6 +41,7 @@ type Check struct {
 	Workspace *outdatedpb.Workspace
 
 	job      *job.Job
+	isWeekly bool
 	api      outdatedpb.OutdatedServiceClient
 	lookup   *registry.Lookup // for builds
 	versions *registry.Lookup // for newer versions, whose rate limit must not end the questions about builds
@@ -48,9 +49,10 @@ type Check struct {
 
 // Run checks the images in a stage. It does not fail if a registry does: the findings say that. A job that names its
 // builds asks no registry.
-func Run(ctx context.Context, j *job.Job) (*Check, error) {
+func Run(ctx context.Context, j *job.Job, isWeekly bool) (*Check, error) {
 	c := &Check{
 		job:      j,
+		isWeekly: isWeekly,
 		api:      outdatedpb.NewOutdatedServiceClient(j.Conn),
 		lookup:   &registry.Lookup{Engine: engine.Images{}},
 		versions: &registry.Lookup{Engine: engine.Images{}},
@@ -114,6 +116,7 @@ func (c *Check) ask(ctx context.Context) (findings []*outdatedpb.Finding) {
 		}
 	}
 	for i, found := range findings {
+		c.addNumbers(ctx, asked[i], found)
 		c.addVersions(ctx, asked[i], found)
 	}
 	for _, image := range c.Workspace.GetImages() {

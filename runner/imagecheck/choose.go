@@ -3,9 +3,7 @@ package imagecheck
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -32,14 +30,13 @@ type Plan struct {
 // chooser makes a plan.
 type chooser struct {
 	*Check
-	isWeekly bool
-	plan     Plan
+	plan Plan
 }
 
 // Choose makes the plan for the job's update, and prints why images stay as they are. The step of a rehearsal gets the
 // builds that it names.
-func (c *Check) Choose(ctx context.Context, isWeekly bool) (*Plan, error) {
-	ch := &chooser{Check: c, isWeekly: isWeekly}
+func (c *Check) Choose(ctx context.Context) (*Plan, error) {
+	ch := &chooser{Check: c}
 	ch.plan.Builds = c.job.Spec.GetBuilds()
 	if len(ch.plan.Builds) == 0 {
 		ch.choose(ctx)
@@ -93,12 +90,15 @@ func (c *chooser) chooseVersion(g group) {
 		builds, whyNot := c.buildsOf(g, candidate.GetNumber())
 		if whyNot == "" {
 			c.plan.Builds = append(c.plan.Builds, builds...)
+			if rest := c.whyNotNewer(g[0]); rest != "" {
+				c.job.Printf("%s goes no further than %s. %s\n", g[0].GetName(), candidate.GetNumber(), rest)
+			}
 			return
 		}
 		why = cmp.Or(why, whyNot)
 	}
 	for _, image := range g {
-		if why != "" && image.GetState() == outdatedpb.State_STATE_CURRENT {
+		if why := cmp.Or(why, c.whyNotNewer(image)); why != "" && image.GetState() == outdatedpb.State_STATE_CURRENT {
 			c.keep(image, why)
 		}
 	}
@@ -129,7 +129,7 @@ func (c *chooser) whyStay(ctx context.Context, image *outdatedpb.Image) string {
 		return `Only a plain "waypoint update" gives a database its newest build.`
 	}
 	wasTried := func() bool { return image.WasTried() || c.repeatsBuild(ctx, image) }
-	return c.whyWait("Its newest build", image.GetFirstSeenAt(), wasTried)
+	return cmp.Or(c.whyKeepMajor(image), c.whyWait("Its newest build", image.GetFirstSeenAt(), wasTried))
 }
 
 // whyWait says why a weekly update leaves out a build, or returns "". The subject names that build.
@@ -184,44 +184,4 @@ func (p *Plan) Build(app string) *jobpb.Build {
 		}
 	}
 	return nil
-}
-
-// NoteTried records builds that the job tries or refuses, so that no weekly update takes them again. A rehearsal's
-// step records nothing, because its fork is removed.
-func (c *Check) NoteTried(ctx context.Context, builds ...*jobpb.Build) error {
-	if c.job.Spec.IsStep() {
-		return nil
-	}
-	request := &outdatedpb.ReportRequest{Fence: c.job.Fence, Trying: true, Tried: map[string]string{}}
-	for _, build := range builds {
-		if image := c.Workspace.Image(build.GetApp()); build.GetImage() == image.GetTag() {
-			request.Findings = append(request.Findings, image.GetFinding())
-		} else {
-			request.Tried[build.GetApp()] = build.GetDigest()
-		}
-	}
-	if _, err := c.api.Report(ctx, request); err != nil {
-		return fmt.Errorf("record the builds that are tried: %w", err)
-	}
-	return nil
-}
-
-// NoteRehearsed records that the rehearsal of a plan has passed.
-func (c *Check) NoteRehearsed(ctx context.Context, p *Plan) error {
-	c.Workspace.Rehearsed = c.fingerprint(p)
-	if _, err := c.api.Report(ctx, &outdatedpb.ReportRequest{Fence: c.job.Fence, Rehearsed: c.Workspace.Rehearsed}); err != nil {
-		return fmt.Errorf("record the rehearsal: %w", err)
-	}
-	return nil
-}
-
-// WasRehearsed reports whether the last rehearsal that has passed had the plan's builds, and the versions that serve now.
-func (c *Check) WasRehearsed(p *Plan) bool { return c.Workspace.GetRehearsed() == c.fingerprint(p) }
-
-func (c *Check) fingerprint(p *Plan) string {
-	hash := sha256.New()
-	for _, app := range slices.Sorted(maps.Keys(c.Recipes)) {
-		fmt.Fprintln(hash, c.Recipes[app].GetId(), p.Build(app).GetDigest())
-	}
-	return fmt.Sprintf("%x", hash.Sum(nil))
 }

@@ -52,6 +52,11 @@ func (g group) follow(ofWorkspace string) string {
 	return cmp.Or(ofWorkspace, outdatedpb.FollowNone)
 }
 
+// follow returns the job's setting for the whole workspace, which may be empty.
+func (c *Check) follow() string {
+	return cmp.Or(c.job.Spec.GetFollow(), c.Workspace.GetWindow().GetFollow())
+}
+
 // successors returns the tags to which a setting other than "none" lets an image move, highest first.
 func (c *Check) successors(ctx context.Context, image *outdatedpb.Image, follow string) ([]registry.Successor, error) {
 	sameNumbers := 1
@@ -62,13 +67,47 @@ func (c *Check) successors(ctx context.Context, image *outdatedpb.Image, follow 
 	list, err := c.versions.Successors(ctx, query, sameNumbers)
 	format := tags.Database(image.GetTag(), nil, nil)
 	changesFormat := func(s registry.Successor) bool { return tags.Database(s.Image, nil, nil) != format }
-	return slices.DeleteFunc(list, changesFormat), err
+	list = slices.DeleteFunc(list, changesFormat)
+	if len(list) == 0 {
+		return nil, err
+	}
+
+	// Some publishers give plain numbers to their previews, and move "latest" only when a version is fit for use.
+	_, own := registry.VersionOf(image.GetTag())
+	if latest := c.versions.Latest(ctx, query); !registry.IsAbove(own, latest) {
+		list = slices.DeleteFunc(list, func(s registry.Successor) bool { return registry.IsAbove(s.Number, latest) })
+	}
+	return list, err
+}
+
+// smallerSteps returns the last patch of the next minor version, and that of the group's own. Some programs refuse to
+// skip a minor version. The rows are in the order of common.
+func (g group) smallerSteps(rows [][]registry.Successor) (numbers []string) {
+	minorOf := func(number string) uint64 { return append(registry.Numbers(number), 0, 0)[1] }
+	_, own := registry.VersionOf(g[0].GetTag())
+
+	var nextMinor, lastPatch string
+	for _, row := range rows {
+		switch number := row[0].Number; {
+		case minorOf(number) == minorOf(own):
+			lastPatch = cmp.Or(lastPatch, number)
+		case nextMinor == "" || minorOf(number) < minorOf(nextMinor):
+			nextMinor = number
+		}
+	}
+	return []string{nextMinor, lastPatch}
+}
+
+// hasFailed reports whether an update has tried one of the versions that were found for the group.
+func (g group) hasFailed(found map[string][]*outdatedpb.Version) bool {
+	wasTried := func(v *outdatedpb.Version) bool { return slices.Contains(g[0].GetTried(), v.GetDigest()) }
+	return slices.ContainsFunc(found[g[0].GetName()], wasTried)
 }
 
 // findFollowed returns the versions that all apps of a group have, by app and highest first. These are the highest one,
-// and those that earlier checks have found.
+// those that earlier checks have found, and after a failure the smaller steps.
 func (c *Check) findFollowed(ctx context.Context, g group) (map[string][]*outdatedpb.Version, error) {
-	follow := g.follow(cmp.Or(c.job.Spec.GetFollow(), c.Workspace.GetWindow().GetFollow()))
+	follow := g.follow(c.follow())
 	if follow == outdatedpb.FollowNone {
 		return nil, nil
 	}
@@ -82,9 +121,12 @@ func (c *Check) findFollowed(ctx context.Context, g group) (map[string][]*outdat
 	}
 	found := map[string][]*outdatedpb.Version{}
 	tries := 0
-	for _, row := range common(lists) {
+	rows := common(lists)
+	smallerSteps := g.smallerSteps(rows)
+	for _, row := range rows {
 		isKnown := g[0].GetFinding().Version(row[0].Number) != nil
-		if !isKnown && (len(found) > 0 || tries == maxTries) {
+		isNeeded := (len(found) == 0 && tries < maxTries) || (g.hasFailed(found) && slices.Contains(smallerSteps, row[0].Number))
+		if !isKnown && !isNeeded {
 			continue
 		}
 		if !isKnown {

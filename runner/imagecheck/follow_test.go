@@ -75,7 +75,8 @@ func (s *site) check(days int) *Check {
 
 func (s *site) takes(c *Check, isWeekly bool, want string) {
 	s.Helper()
-	ch := &chooser{Check: c, isWeekly: isWeekly}
+	c.isWeekly = isWeekly
+	ch := &chooser{Check: c}
 	ch.choose(s.Context())
 	var got []string
 	for _, build := range ch.plan.Builds {
@@ -127,5 +128,85 @@ func TestAWeeklyUpdateKeepsUpWithDailyReleases(t *testing.T) {
 	}
 	if followed := web.GetFinding().GetFollowed(); len(followed) != maxFollowed || followed[0].GetNumber() != "1.0.29" {
 		t.Errorf("the finding has %v", followed)
+	}
+}
+
+func (s *site) alias(image, tag string) { must.NoError(s, crane.Tag(s.host+image, tag)) }
+
+func (s *site) digestOf(image string) string {
+	digest, err := crane.Digest(s.host + image)
+	must.NoError(s, err)
+	return digest
+}
+
+func TestAnUpdateGoesNoHigherThanLatestUnlessItIsAhead(t *testing.T) {
+	for serving, want := range map[string]string{"2.3.1": "flows:2.3.4", "2.4.0": "flows:2.4.1"} {
+		s := newSite(t, "minor", "web=flows:"+serving)
+		s.publish("flows:2.3.4", "flows:2.4.1")
+		s.alias("flows:2.3.4", "latest")
+		s.takes(s.check(0), false, want)
+	}
+}
+
+func TestAfterAFailureAWeeklyUpdateTakesSmallerSteps(t *testing.T) {
+	s := newSite(t, "minor", "web=forge:7.2.1")
+	s.publish("forge:7.2.5", "forge:7.2.9", "forge:7.3.1", "forge:7.3.5", "forge:7.4.1", "forge:7.5.0")
+	web := s.workspace.Image("web")
+	for _, want := range []string{"forge:7.5.0", "forge:7.3.5", "forge:7.2.9", ""} {
+		s.check(0)
+		s.takes(s.check(7), true, want)
+		if want != "" {
+			web.Tried = append(web.Tried, s.digestOf(want))
+		}
+	}
+}
+
+func TestACalendarVersionKeepsItsMonth(t *testing.T) {
+	s := newSite(t, "minor", "a=one/ubuntu:24.04", "b=two/tool:23.10.1", "c=three/wiki:24.1.0")
+	s.publish("one/ubuntu:24.10", "two/tool:23.04.0", "two/tool:23.10.2", "two/tool:23.11.0", "three/wiki:24.10.0")
+	c := s.check(0)
+	s.takes(c, false, "two/tool:23.10.2 three/wiki:24.10.0")
+
+	ubuntu := s.workspace.Image("a")
+	ubuntu.Finding.NewerVersions = []string{"24.10"}
+	if why := c.whyNotNewer(ubuntu); !strings.Contains(why, "24.10 is a later calendar release") {
+		t.Errorf("the reason is %q", why)
+	}
+}
+
+func TestOnlyAPlainUpdateByHandLetsLatestChangeTheMajorVersion(t *testing.T) {
+	s := newSite(t, "", "web=notes:latest")
+	s.workspace.Window.MinAge = nil
+	s.publish("notes:1.9.0", "notes:2.0.0", "notes:20270104")
+	s.alias("notes:2.0.0", "2")
+	c, web := s.check(0), s.workspace.Image("web")
+	web.State, web.Digest = outdatedpb.State_STATE_OUTDATED, s.digestOf("notes:1.9.0")
+	found := &outdatedpb.Finding{Digest: web.GetDigest(), NewestDigest: s.digestOf("notes:2.0.0")}
+	c.addNumbers(t.Context(), web, found)
+	web.Finding = found
+
+	s.takes(c, true, "")
+	s.takes(c, false, "notes:latest")
+	build := &jobpb.Build{App: "web", Image: web.GetTag(), Digest: found.GetNewestDigest()}
+	if got := c.Describe(build); !strings.HasSuffix(got, "notes:latest (2.0.0) instead of 1.9.0") {
+		t.Errorf("the build is described as %q", got)
+	}
+	c.job.Spec.Follow = "minor"
+	s.takes(c, false, "")
+}
+
+func TestBuildsAreSplitUnlessTheyShareAVersion(t *testing.T) {
+	s := newSite(t, "minor", "api=shop/api:0.1.0", "search=find/search:latest", "worker=shop/worker:0.1.0")
+	builds := []*jobpb.Build{
+		{App: "api", Image: s.host + "shop/api:0.2.0", Digest: "a"},
+		{App: "search", Image: s.host + "find/search:latest", Digest: "b"},
+		{App: "worker", Image: s.host + "shop/worker:0.2.0", Digest: "c"},
+	}
+	c := s.check(0)
+	if parts := c.Parts(builds); len(parts) != 2 || len(parts[0]) != 2 || parts[1][0] != builds[1] {
+		t.Errorf("the parts are %v", parts)
+	}
+	if !c.MayBreak(builds[0]) || c.MayBreak(builds[1]) {
+		t.Error("want only the step from 0.1 to 0.2 to need a rehearsal")
 	}
 }

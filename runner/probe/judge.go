@@ -15,6 +15,7 @@ const manyPages = 3
 // SetBefore records the answer of the serving version.
 func (p *Path) SetBefore(a Answer) {
 	p.Before, p.EndBefore, p.firstBefore = a.Status, a.End, a.FirstStatus
+	p.shapeBefore = a.shape
 }
 
 // ProvesNothing reports whether the serving version has already failed, or has done worse than in production.
@@ -23,7 +24,10 @@ func (p Path) ProvesNothing() bool {
 }
 
 // SetAfter records the answer of the new version.
-func (p *Path) SetAfter(a Answer) { p.After, p.EndAfter, p.isDiverted = a.Status, a.End, a.IsDiverted }
+func (p *Path) SetAfter(a Answer) {
+	p.After, p.EndAfter, p.isDiverted = a.Status, a.End, a.IsDiverted
+	p.shapeAfter = a.shape
+}
 
 func (p Path) pageBefore() string { return cmp.Or(p.EndBefore, p.URL) }
 func (p Path) pageAfter() string  { return cmp.Or(p.EndAfter, p.URL) }
@@ -31,12 +35,25 @@ func (p Path) pageAfter() string  { return cmp.Or(p.EndAfter, p.URL) }
 // HasMoved reports whether a redirect now leads the path to another page than before.
 func (p Path) HasMoved() bool { return p.EndAfter != "" && p.pageAfter() != p.pageBefore() }
 
-// Judge sets Worse for the paths whose status is worse, and for those that newly end at a page where many do. An app that
-// misses its data sends all visitors to its installer, by a temporary redirect.
+// Judge sets Worse for the paths whose status is worse, for those that get a placeholder, and for those that newly end at
+// a page where many do. An app that misses its data sends all visitors to its installer, by a temporary redirect.
 func Judge(paths []Path) {
 	for i, p := range paths {
-		paths[i].Worse = IsWorse(p.After, p.Before) || (hasWorked(p) && p.HasMoved() && isFunnel(paths, p))
+		isFunneled := hasWorked(p) && p.HasMoved() && isFunnel(paths, p)
+		paths[i].Placeholder = !p.HasMoved() && isPlaceholder(paths, p)
+		paths[i].Worse = IsWorse(p.After, p.Before) || isFunneled || paths[i].Placeholder
 	}
+}
+
+// Compare returns the sample's paths with the answers of two rounds, and judges them.
+func (s *Sample) Compare(before, after []Answer) []Path {
+	paths := slices.Clone(s.Paths)
+	for i := range paths {
+		paths[i].SetBefore(before[i])
+		paths[i].SetAfter(after[i])
+	}
+	Judge(paths)
+	return paths
 }
 
 func hasWorked(p Path) bool { return class(p.Before) == class(http.StatusOK) }
@@ -70,6 +87,8 @@ func isPage(address string) bool {
 func (p Path) Change() string {
 	statuses := fmt.Sprintf("answers %s instead of %s", Describe(p.After), Describe(p.Before))
 	switch {
+	case p.Placeholder:
+		return "answers with a placeholder instead of its page"
 	case !p.HasMoved():
 		return statuses
 	case p.After == p.Before:

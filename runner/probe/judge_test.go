@@ -20,13 +20,13 @@ var shopSample = &Sample{routes: []route{{shop + "/", "web", 0}, {shop + "/help"
 // version has answers such as "302 /login" by app and path, as in "web/cart". The key "*" stands for all others.
 type version map[string]string
 
-func (v version) send(_ context.Context, to route, address *url.URL) (status int, location string) {
+func (v version) send(_ context.Context, to route, address *url.URL) (r reply) {
 	answer, isKnown := v[to.app+address.Path]
 	if !isKnown {
 		answer = v["*"]
 	}
-	_, _ = fmt.Sscan(answer, &status, &location) // Most answers have no location.
-	return status, location
+	_, _ = fmt.Sscan(answer, &r.status, &r.location) // Most answers have no location.
+	return r
 }
 
 func objectionTo(t *testing.T, before, after version, names ...string) string {
@@ -109,7 +109,7 @@ func TestNoRedirectLeavesTheHostAndAnUnchangedVersionPasses(t *testing.T) {
 			t.Fatalf("%v %s", v, objection)
 		}
 		requests := 0
-		shopSample.follow(t.Context(), func(ctx context.Context, to route, address *url.URL) (int, string) {
+		shopSample.follow(t.Context(), func(ctx context.Context, to route, address *url.URL) reply {
 			requests++
 			if address.Host != "shop.test" || requests > maxRedirects+1 {
 				t.Fatalf("%v: request %d is for %s", v, requests, address)

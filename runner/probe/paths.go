@@ -35,6 +35,8 @@ const (
 var (
 	longWord  = regexp.MustCompile(`[A-Za-z0-9]{8,}`)
 	plainWord = regexp.MustCompile(`^[A-Za-z][a-z]{0,19}$`)
+	// hashedName matches the names that Vite and Rollup give to files. Their hash is in base64, and so may have dashes.
+	hashedName = regexp.MustCompile(`[-.]([\w-]{8})\.[a-z0-9]{2,11}$`)
 )
 
 // Path is a request, and the statuses of its answers. A status is 0 if there was no answer.
@@ -51,8 +53,11 @@ type Path struct {
 	// EndBefore and EndAfter are as Answer.End.
 	EndBefore string `json:"endBefore,omitempty"`
 	EndAfter  string `json:"endAfter,omitempty"`
-	// Worse is set by Judge.
-	Worse bool `json:"worse"`
+	// Judge sets Worse, and Placeholder for an answer with a good status that only stands in for the page.
+	Worse       bool `json:"worse"`
+	Placeholder bool `json:"-"`
+
+	shapeBefore, shapeAfter shape
 
 	firstBefore int  // the status before any redirect
 	isDiverted  bool // a temporary redirect has led to EndAfter
@@ -207,9 +212,15 @@ func originOf(urls []string, host string) (origin string) {
 // token or a mail address is secret, and may work only once. The names of bundled assets change with each build.
 func isRepeatable(decoded string) bool {
 	isAsset := slices.Contains([]string{".css", ".js", ".map", ".mjs"}, path.Ext(decoded))
-	if isAsset || !strings.HasPrefix(decoded, "/") || strings.ContainsAny(decoded, "@;=") {
+	if isAsset || hasHash(decoded) || !strings.HasPrefix(decoded, "/") || strings.ContainsAny(decoded, "@;=") {
 		return false
 	}
 	isToken := func(word string) bool { return !plainWord.MatchString(word) }
 	return !slices.ContainsFunc(longWord.FindAllString(decoded, -1), isToken)
+}
+
+// hasHash reports whether the name of a file ends with a hash. Words and dates, as in "logo-2026-dark.svg", are none.
+func hasHash(name string) bool {
+	match := hashedName.FindStringSubmatch(name)
+	return match != nil && !plainWord.MatchString(match[1]) && strings.ToLower(match[1]) != match[1]
 }

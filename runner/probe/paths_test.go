@@ -29,10 +29,15 @@ func TestOnlyHarmlessRequestsAreRepeated(t *testing.T) {
 	for path := range strings.FieldsSeq("/2026/03/Strawberries /cart /cart /reset/kQz81LmPa0 /leave/ann%40shop.test /app.js * /%z") {
 		requests = append(requests, served(path))
 	}
+	for name := range strings.FieldsSeq("logo-Bq3_x9Ld.svg font--k7fA-mW.woff2 a.Dk_fA2mW.png") {
+		requests = append(requests, served("/assets/"+name))
+	}
+	requests = append(requests, served("/logo-2026-red.svg"))
 	want := []Path{
 		{URL: "http://web.localhost:9703/"},
 		{URL: "https://shop.test/cart", Production: 200},
 		{URL: "https://shop.test/2026/03/Strawberries", Production: 200},
+		{URL: "https://shop.test/logo-2026-red.svg", Production: 200},
 	}
 	if got := choose(app, requests, maxPaths); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

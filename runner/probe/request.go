@@ -21,6 +21,7 @@ import (
 // With maxPaths, these limits end a round of requests before the leader takes a rehearsal's fork for abandoned.
 const (
 	requestTimeout   = 15 * time.Second // for a path with all its redirects
+	bodyTimeout      = 2 * time.Second
 	parallelRequests = 4
 	maxRedirects     = 5
 )
@@ -33,13 +34,22 @@ type Answer struct {
 	// that may have a token.
 	End        string
 	IsDiverted bool // one of the redirects was temporary
+
+	shape shape
+}
+
+// reply is the result of one request.
+type reply struct {
+	status   int // 0 if there was no answer
+	location string
+	shape    shape
 }
 
 const secretEnd = "a page with a token in its path"
 
 // Request requests some of the sample's paths from the apps of a workspace, which may be a fork.
 func (s *Sample) Request(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) ([]Answer, error) {
-	send := func(ctx context.Context, to route, address *url.URL) (int, string) {
+	send := func(ctx context.Context, to route, address *url.URL) reply {
 		app := &apppb.Ref{Project: workspace.GetProject(), App: to.app, Workspace: workspace.GetWorkspace()}
 		return get(ctx, api, &execpb.ForwardOpen{App: app, Port: to.port}, address)
 	}
@@ -77,8 +87,8 @@ func (s *Sample) Repeat(ctx context.Context, api execpb.ExecClient, workspace *a
 	return nil
 }
 
-// sender makes one request, and returns the status and the header Location of its answer.
-type sender func(ctx context.Context, to route, address *url.URL) (status int, location string)
+// sender makes one request.
+type sender func(ctx context.Context, to route, address *url.URL) reply
 
 // follow requests a path, and follows its redirects while they stay on its host.
 func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer) {
@@ -90,11 +100,11 @@ func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer
 	}
 	to := route{app: p.App, port: p.Port}
 	for redirects := 0; ; redirects++ {
-		var location string
-		answer.Status, location = send(ctx, to, address)
+		got := send(ctx, to, address)
+		answer.Status, answer.shape = got.status, got.shape
 		answer.FirstStatus = cmp.Or(answer.FirstStatus, answer.Status)
-		next, err := address.Parse(location)
-		isRedirect := class(answer.Status) == class(http.StatusFound) && location != "" && err == nil
+		next, err := address.Parse(got.location)
+		isRedirect := class(answer.Status) == class(http.StatusFound) && got.location != "" && err == nil
 		if !isRedirect || !strings.EqualFold(next.Hostname(), address.Hostname()) || redirects == maxRedirects {
 			return answer
 		}
@@ -120,14 +130,14 @@ func (s *Sample) follow(ctx context.Context, send sender, p Path) (answer Answer
 
 // get sends an instance the request that a server would send for a URL, without any cookie or identity. The URL's host is only a
 // header, so nothing reaches another workspace.
-func get(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpen, address *url.URL) (status int, location string) {
+func get(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpen, address *url.URL) reply {
 	var forwarding task.WaitGroup
 	defer forwarding.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
 	if err != nil {
-		return 0, ""
+		return reply{}
 	}
 	req.Header.Set("Accept", "text/html,*/*;q=0.8")
 	req.Header.Set("User-Agent", "waypoint-rehearsal")
@@ -144,8 +154,11 @@ func get(ctx context.Context, api execpb.ExecClient, open *execpb.ForwardOpen, a
 	}
 	answer, err := transport.RoundTrip(req)
 	if err != nil {
-		return 0, ""
+		return reply{}
 	}
 	defer answer.Body.Close()
-	return answer.StatusCode, answer.Header.Get("Location")
+
+	// A body may never end, as that of a camera.
+	defer time.AfterFunc(bodyTimeout, cancel).Stop()
+	return reply{status: answer.StatusCode, location: answer.Header.Get("Location"), shape: readShape(answer)}
 }

@@ -11,8 +11,8 @@ func IsWorse(status, than int) bool { return class(status) > class(than) }
 // HasFailed reports whether a status is a server's error, or stands for no answer. No status is worse than these.
 func HasFailed(status int) bool { return class(status) >= class(http.StatusInternalServerError) }
 
-// IsUnavailable reports whether a status is one that apps give while they start.
-func IsUnavailable(status int) bool {
+// isUnavailable reports whether a status is one that apps give while they start.
+func isUnavailable(status int) bool {
 	return status == 0 || (status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout)
 }
 

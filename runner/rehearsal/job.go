@@ -33,6 +33,8 @@ type Result struct {
 	IsHarmful bool
 	// IsVoid says that Err tells nothing about the new versions, and that another try would not either.
 	IsVoid bool
+	// LastLines has the end of the output of a new version that has failed, and may be empty.
+	LastLines string
 }
 
 // steps submits the steps of a job, and remembers how they have ended.
@@ -44,9 +46,9 @@ type steps struct {
 
 // InJob rehearses in a stage, prints the report, and removes the fork. The builds are those of an update, or else nil. If
 // the job goes on after a void result, the stage counts as skipped.
-func InJob(ctx context.Context, j *job.Job, builds []*jobpb.Build) (result Result) {
+func InJob(ctx context.Context, j *job.Job, trials *Trials, builds []*jobpb.Build) (result Result) {
 	s := &steps{Job: j}
-	r := &Rehearsal{Conn: j.Conn, Spec: j.Spec, RunJob: s.run}
+	r := &Rehearsal{Conn: j.Conn, Spec: j.Spec, RunJob: s.run, Trials: trials}
 	fork := r.Begin()
 	j.UpdateStage(jobpb.RehearsalStage, "", jobpb.StageState_STAGE_STATE_RUNNING, "")
 	j.Log.Heading(jobpb.RehearsalStage)
@@ -84,8 +86,13 @@ func (s *steps) judge(ctx context.Context, result *Result) {
 	case errors.Is(result.Err, ErrProvesNothing):
 		result.IsVoid = true
 	default:
-		isDeployment := func(stage *jobpb.Stage) bool { return stage.GetName() == "deploy" }
+		isDeployment := func(stage *jobpb.Stage) bool { return stage.GetName() == "prepare" || stage.GetName() == "deploy" }
 		result.IsHarmful = (hasFailed && slices.ContainsFunc(s.last.GetStages(), isDeployment)) || result.Report != nil
+		for _, stage := range s.last.GetStages() {
+			if stage.GetName() == jobpb.OutputStage {
+				result.LastLines = stage.GetMessage()
+			}
+		}
 	}
 }
 

@@ -4,11 +4,11 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// startLimit is how long a new version may say that it is unavailable, as many do while they migrate.
+	// startLimit is how long an app in the fork may seem to be starting, outside of the job that deploys it.
 	startLimit = 3 * time.Minute
 	startPoll  = 2 * time.Second
 )
@@ -41,6 +41,8 @@ type Rehearsal struct {
 	// RunJob runs one of Spec.Steps to its end, and returns an error unless it has succeeded. The job is nil if the cluster
 	// has not taken it, and may be nil if its state is not known.
 	RunJob func(context.Context, *jobpb.Spec) (*jobpb.Job, error)
+	// Trials are those of the runner that gets the steps. It is nil if that is another process.
+	Trials *Trials
 
 	steps jobpb.RehearsalSteps
 }
@@ -55,37 +57,55 @@ func (r *Rehearsal) Begin() string {
 // Run makes the fork, and runs the deployment between two rounds of requests. It returns a report if the deployment has
 // succeeded, whose method Err judges the answers. The caller removes the fork.
 func (r *Rehearsal) Run(ctx context.Context, builds []*jobpb.Build) (*Report, error) {
-	sample, err := probe.TakeSample(ctx, r.Conn, &apppb.Ref{Project: r.Spec.GetProject(), Workspace: r.Spec.GetWorkspace()})
+	source := &apppb.Ref{Project: r.Spec.GetProject(), Workspace: r.Spec.GetWorkspace()}
+	sample, err := probe.TakeSample(ctx, r.Conn, source)
 	if err != nil {
 		return nil, err
 	}
+	inProduction, err := sample.Request(ctx, execpb.NewExecClient(r.Conn), source, sample.Paths)
+	if err != nil {
+		return nil, err
+	}
+
 	if _, err := r.RunJob(ctx, r.steps.Fork); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoFork, err)
 	}
-	api := execpb.NewExecClient(r.Conn)
-	fork := &apppb.Ref{Project: r.Spec.GetProject(), Workspace: r.steps.Fork.GetWorkspace()}
-	before, err := sample.Request(ctx, api, fork, sample.Paths)
+	before, err := r.requestInFork(ctx, sample, inProduction, probe.IsMostlyAway) // A few paths may need an outside service.
 	if err != nil {
 		return nil, err
 	}
+
+	trials := cmp.Or(r.Trials, &Trials{})
+	defer trials.begin(r.steps.Deploy, sample)()
 	r.steps.Deploy.Builds = builds
 	deployed, err := r.RunJob(ctx, r.steps.Deploy)
 	if err != nil {
 		return nil, err
 	}
-	after, err := sample.Request(ctx, api, fork, sample.Paths)
+	after, err := r.requestInFork(ctx, sample, before, probe.IsStarting)
 	if err != nil {
 		return nil, err
 	}
+
 	report := NewReport(deployed, sample, before, after)
-	isStarting := func(p probe.Path) bool { return p.Worse && probe.IsUnavailable(p.After) }
-	for deadline := time.Now().Add(startLimit); slices.ContainsFunc(report.Paths, isStarting) && time.Now().Before(deadline); {
+	found := trials.Of(r.steps.Deploy)
+	report.NewErrors, report.StartTime = found.NewErrors, found.StartTime
+	return report, nil
+}
+
+// requestInFork requests all paths, and repeats that while the answers, beside earlier ones, show a start.
+func (r *Rehearsal) requestInFork(
+	ctx context.Context, sample *probe.Sample, earlier []probe.Answer, isStarting func([]probe.Path) bool,
+) ([]probe.Answer, error) {
+	fork := &apppb.Ref{Project: r.Spec.GetProject(), Workspace: r.steps.Fork.GetWorkspace()}
+	deadline := time.Now().Add(startLimit)
+	for {
+		answers, err := sample.Request(ctx, execpb.NewExecClient(r.Conn), fork, sample.Paths)
+		if err != nil || !isStarting(sample.Compare(earlier, answers)) || time.Now().After(deadline) {
+			return answers, err
+		}
 		if err := task.Sleep(ctx, startPoll); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		if err := sample.Repeat(ctx, api, fork, report.Paths); err != nil {
-			return nil, err
-		}
 	}
-	return report, nil
 }

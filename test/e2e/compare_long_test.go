@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"waypoint/test/dockerd"
+	"waypoint/test/harness"
 	"waypoint/test/must"
 )
 
@@ -86,6 +88,34 @@ func TestAnUpdateMustDoWhatTheServingVersionDoes(t *testing.T) {
 	publishShelf(u, "6", check, "touch /sick; "+serveShelf)
 	u.sees(true, "does not count, because it fails already", "update")
 	u.runs("6")
+}
+
+// startsSlowly serves one line in place of a long page for some seconds, and then runs a command.
+func startsSlowly(then string) string {
+	return "echo starting >/www/index.html; (sleep 4; seq 999 >/www/index.html; " + then + ") & " + serveShelf
+}
+
+func TestRequestsWaitUntilAPlaceholderIsGone(t *testing.T) {
+	u := newShelf(t, "placeholder")
+	wantPage := func(when string) {
+		if page, err := u.cluster.Nodes[0].Get(t.Context(), "store.localhost"); !strings.Contains(page, "999") {
+			t.Errorf("%s, the site answers %q, %v", when, page, err)
+		}
+	}
+	publishShelf(u, "1", "", startsSlowly("true"))
+	u.sees(true, "", "up")
+	must.NoError(t, harness.Until(t.Context(), time.Minute, func() error {
+		return u.cluster.Command(t.Context(), "exec", "--", "grep", "-q", "999", "/www/index.html").Run()
+	}))
+
+	publishShelf(u, "2", "", startsSlowly("true"))
+	u.sees(true, "Answering as before: 1 of 1 path", "update", "-rehearse")
+	u.sees(true, "answers with a placeholder instead of its page", "update")
+	wantPage("after an update")
+
+	publishShelf(u, "3", "", "echo starting >/www/index.html; "+serveShelf)
+	u.sees(false, "the update is reverted", "update")
+	wantPage("after a revert")
 }
 
 func TestAVolumeThatHasMovedIsRefused(t *testing.T) {

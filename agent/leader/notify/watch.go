@@ -254,7 +254,7 @@ func (s *scan) put(e *notifypb.Event, flaps uint32) {
 	}
 	e.Type, _, _ = strings.Cut(e.GetKey(), "/")
 	e.Title = shorten.Line(e.GetTitle(), 200)
-	e.Detail = shorten.Line(e.GetDetail(), 400)
+	e.Detail = shorten.Line(e.GetDetail(), 700)
 	e.Impact = shorten.Line(e.GetImpact(), 250)
 	e.Next = shorten.Line(e.GetNext(), 350)
 	alert := &notifypb.Alert{Event: e, Revision: old.GetRevision() + 1, Flaps: flaps}

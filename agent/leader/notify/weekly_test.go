@@ -34,5 +34,14 @@ func TestWeeklyUpdatesAreToldUnlessNothingWasNew(t *testing.T) {
 		rehearsal = &jobpb.Stage{Name: jobpb.RehearsalStage, State: jobpb.StageState_STAGE_STATE_FAILED, Message: "orders are gone"}
 		ends(jobpb.State_STATE_FAILED, pulled, rehearsal)
 		w.says(w.hears(soon, "Weekly update of shop was held back again")[0], "Not installed: web:2 for web.")
+
+		done := jobpb.StageState_STAGE_STATE_SUCCEEDED
+		ends(jobpb.State_STATE_FAILED, pulled, &jobpb.Stage{Name: jobpb.PullStage, App: "search", Message: "search:2"},
+			&jobpb.Stage{Name: jobpb.OutputStage, App: "search", Message: "starting\nincompatible files\n"},
+			&jobpb.Stage{Name: jobpb.HoldBackStage, App: "search", Message: "it has crashed" + jobpb.SkipChecksHint},
+			&jobpb.Stage{Name: "commit", State: done})
+		message := w.hears(soon, "Weekly update of shop was held back again")[0]
+		w.says(message, "it has crashed. Its last lines: starting | incompatible files")
+		w.says(message, "Not installed: search:2 for search. Installed: web:2 for web.")
 	})
 }

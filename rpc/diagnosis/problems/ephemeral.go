@@ -77,6 +77,7 @@ func DescribeEphemeralData(
 		}
 		findings = append(findings, &deploymentpb.FindEphemeralDataResponse_Finding{
 			App: d.GetApp().GetApp(), Path: data.GetPath(), Detail: detail, Remedy: ephemeralRemedy(tx, d, data),
+			Example: data.GetExample(),
 		})
 	}
 	return findings

@@ -83,7 +83,7 @@ func describeOutdated(image *outdatedpb.Image, flags string) (detail, remedy str
 		return name + " is built from an old build of " + found.GetTag(),
 			`set "pull" in the build's settings, and run: waypoint up`, editSource
 	case found.HasNewerBuild():
-		return name + " runs an old build of " + image.GetTag(), "waypoint update " + flags, updateImages
+		return name + " runs an old build of " + image.Title(), "waypoint update " + flags, updateImages
 	case image.GetDatabase():
 		return name + " runs " + image.GetTag() + ", which has a newer version",
 			"change the image of the database block, and run: waypoint up", editSource

@@ -124,26 +124,57 @@ func OfFailedJob(tx *state.Tx, job *jobpb.Job) *Problem {
 	return p
 }
 
-// describeHeldBack words the problem of a weekly update whose rehearsal has failed.
+// describeHeldBack words the problem of a weekly update that has not installed some builds.
 func describeHeldBack(p *Problem, job *jobpb.Job) {
-	var builds []string
-	var reason string
+	var held, installed []string
+	var reason, lastLines string
 	for _, stage := range job.GetStages() {
-		switch {
-		case stage.GetName() == jobpb.PullStage:
-			builds = append(builds, stage.GetMessage()+" for "+stage.GetApp())
-		case stage.GetName() == jobpb.RehearsalStage && stage.GetState() == jobpb.StageState_STAGE_STATE_FAILED:
-			reason = stage.GetMessage()
+		app := stage.GetApp()
+		switch name := stage.GetName(); {
+		case name == jobpb.HoldBackStage:
+			held = append(held, nameBuild(job, app))
+			reason = cmp.Or(reason, stage.GetMessage())
+			lastLines = cmp.Or(lastLines, job.StageOf(jobpb.OutputStage, app).GetMessage())
+		case name == jobpb.PullStage && job.StageOf(jobpb.HoldBackStage, app) == nil:
+			installed = append(installed, nameBuild(job, app))
 		}
 	}
-	if reason == "" {
-		return
+
+	// A runner of release 0.6 holds back all builds, and says so only by its rehearsal.
+	if rehearsal := job.StageOf(jobpb.RehearsalStage, ""); reason == "" && rehearsal.GetState() == jobpb.StageState_STAGE_STATE_FAILED {
+		held, installed = installed, nil
+		reason = "in a copy of the site: " + rehearsal.GetMessage()
 	}
-	ref := p.Subject.GetApp()
-	p.Title = "Weekly update of " + AppName(ref) + " was held back"
-	p.Detail = "in a copy of the site: " + shorten.Line(reason, 2*maxError)
-	p.Impact = fmt.Sprintf(`Nothing was changed. Not installed: %s. "waypoint update -project=%s -workspace=%s" installs that without a rehearsal.`,
-		strings.Join(builds, ", "), ref.GetProject(), ref.GetWorkspace())
+	isCommitted := job.StageOf("commit", "").GetState() == jobpb.StageState_STAGE_STATE_SUCCEEDED
+	if reason == "" || (len(installed) > 0 && !isCommitted) {
+		return // The update has failed for another reason.
+	}
+
+	p.Title = "Weekly update of " + AppName(p.Subject.GetApp()) + " was held back"
+	p.Detail = shorten.Line(strings.ReplaceAll(reason, jobpb.SkipChecksHint, ""), maxError)
+	if lastLines != "" {
+		p.Detail += ". Its last lines: " + endOf(lastLines, maxError)
+	}
+	p.Impact = "Not installed: " + strings.Join(held, ", ") + ". Nothing was changed."
+	if len(installed) > 0 {
+		p.Impact = "Not installed: " + strings.Join(held, ", ") + ". Installed: " + strings.Join(installed, ", ") + "."
+	}
+}
+
+func nameBuild(job *jobpb.Job, app string) string {
+	return cmp.Or(job.StageOf(jobpb.PullStage, app).GetMessage(), "the new image") + " for " + app
+}
+
+// endOf returns as many of the last lines of a text as fit into a limit, on one line.
+func endOf(text string, limit int) (end string) {
+	for _, line := range slices.Backward(strings.Split(strings.TrimSpace(text), "\n")) {
+		line = shorten.Line(line, limit)
+		if end != "" && len(line)+len(end) > limit {
+			break
+		}
+		end = strings.TrimSuffix(line+" | "+end, " | ")
+	}
+	return end
 }
 
 // Exists reports whether a project exists, and has the app if ref names one.
