@@ -210,6 +210,10 @@ test-machines: prepare-hosts ## as root: test "waypoint machine" on machines wit
 test-years: prepare-hosts ## as root, on amd64, for 30 minutes: two years pass for such machines, with outages and wrong clocks
 	$(exclusive) go test -vet=off -count=1 -v -timeout=1h -tags=hosts -run='^TestYears$$' ./test/hosts
 
+.PHONY: test-apps
+test-apps: prepare-apps ## as root, for 25 minutes: weekly updates of n8n, Ghost and other real programs, under visitors (RUN=ghost: only one)
+	$(exclusive) go test -vet=off -count=1 -v -timeout=2h -tags=hosts,apps -run="^TestRealPrograms$$/$${RUN:-}" ./test/hosts
+
 .PHONY: test-operator
 test-operator: export FAULTS_SEED := $(SEED)
 test-operator: export FAULTS_DURATION := $(or $(DURATION),30m)
@@ -250,7 +254,7 @@ exit-statuses: ## show the entrypoint's exit status for each way in which its ch
 	go test -count=1 -v -timeout=5m -run='^TestExitStatuses' ./test/entrypoint
 
 # These tags add files, and leave out only two stubs of one line. So one run of each linter is enough.
-lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,frameworks,pprof
+lint_tags := faults,kubernetes,current,hosts,kernel,compose,previews,frameworks,apps,pprof
 
 .PHONY: lint
 lint: shellcheck ## gofmt, go mod tidy, go vet, staticcheck, shellcheck, actionlint, Biome, TypeScript
@@ -343,6 +347,10 @@ bench-update: setup-bench prepare-hosts build
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
+.PHONY: bench-image
+bench-image: prepare-hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfALargeImage$$' ./test/hosts -bars
+
 .PHONY: bench-push
 bench-push: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfAPush$$' ./test/hosts -bars
@@ -410,7 +418,9 @@ faults: prepare-faults ## as root, for two and a half hours: inject faults, run 
 setup: setup-test ## install the Debian packages that the tests need (SETUP=no: only list them)
 
 # These install and build what the tests with a build tag need. The tests themselves have no network.
-.PHONY: prepare-compose prepare-current prepare-docker prepare-faults prepare-frameworks prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
+.PHONY: prepare-apps prepare-compose prepare-current prepare-docker prepare-faults prepare-frameworks prepare-hosts prepare-kernel prepare-kubernetes prepare-previews
+prepare-apps: prepare-hosts
+	@test/apps/setup
 prepare-compose: setup-compose
 	@test/compose/setup
 prepare-current: setup-current

@@ -80,6 +80,8 @@ func allSuites() []*suite {
 	}
 	hosts := tagged("hosts")
 	hosts.oneByOne = true
+	apps := tagged("apps")
+	apps.tags, apps.list = "hosts,apps", []string{"echo", "test/hosts TestRealPrograms"}
 	return []*suite{
 		tagged("compose", "-parallel=4"),
 		tagged("frameworks", "-parallel=2"),
@@ -91,6 +93,7 @@ func allSuites() []*suite {
 		docker("docker-29", "29"),
 		kernel("6.1"),
 		kernel("6.12"),
+		apps,
 		hosts,
 		tagged("faults", "-p=1"), // Many of these tests measure pauses.
 	}
