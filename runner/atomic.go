@@ -131,7 +131,7 @@ func tryChange(ctx context.Context, o *operation, change atomicChange) error {
 		return err
 	}
 	err = resumeApps(ctx, o)
-	if err == nil {
+	if err == nil && o.attempt.update.unwell == nil {
 		err = o.attempt.update.before.compare(ctx, o)
 	}
 	if err == nil && o.attempt.update.unwell == nil {
