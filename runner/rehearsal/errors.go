@@ -29,12 +29,18 @@ func NewErrors(before, after string) (found []string) {
 		seen[patternOf(line)] = true
 	}
 
-	for line := range strings.Lines(colorCode.ReplaceAllString(after, "")) {
+	lines := strings.Split(colorCode.ReplaceAllString(after, ""), "\n")
+	for i, line := range lines {
 		if len(found) == MaxNewErrors || !errorWord.MatchString(line) || seen[patternOf(line)] {
 			continue
 		}
 		seen[patternOf(line)] = true
-		found = append(found, shorten.Line(strings.TrimSpace(line), maxLine))
+
+		if strings.HasSuffix(line, ":") && i+1 < len(lines) { // The reason follows.
+			seen[patternOf(lines[i+1])] = true
+			line += " " + lines[i+1]
+		}
+		found = append(found, shorten.Line(line, maxLine))
 	}
 	return found
 }

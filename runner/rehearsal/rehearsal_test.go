@@ -68,9 +68,9 @@ func TestOnlyErrorsThatAreNewAreQuoted(t *testing.T) {
 	const before = "12:00:01 ERROR cannot reach mail at 10.0.0.5:25\nv0.22.21 is ready\n"
 	const after = "12:03:44 \x1b[31mERROR\x1b[0m cannot reach mail at 10.0.1.9:25\n" +
 		"GET /errors/a.png 200\nmigrated: error=0\nloaded error-pages.js\n" +
-		"12:03:45 Failed to execute hook: ReferenceError: onRecordCreate is not defined\n" +
-		"12:03:46 Failed to execute hook: ReferenceError: onRecordCreate is not defined\n"
-	if got := NewErrors(before, after); len(got) != 1 || !strings.HasPrefix(got[0], "12:03:45 Failed to execute hook") {
+		"12:03:45 Failed to execute hook:\n - ReferenceError: onCreate is not defined\n" +
+		"12:03:46 Failed to execute hook:\n - ReferenceError: onCreate is not defined\n"
+	if got := NewErrors(before, after); len(got) != 1 || got[0] != "12:03:45 Failed to execute hook: - ReferenceError: onCreate is not defined" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -222,6 +222,7 @@ func manyFields() map[string]string {
 		"machine/admin/setup.System": "a field for each fact that one script finds on a machine",
 
 		"entrypoint/child.Config":     "the command, and each channel and function that connects its supervisor",
+		"runner.Runner":               "what its attempts share, and the state of its connection",
 		"runner/plugin/docker.Body":   "a field for each attribute of its block",
 		"runner/plugin.DeployRequest": "all that a platform knows, because it may ask nobody",
 		"runner/projectfile.App":      "a field for each block of an app, and for what its workspace overrides",
