@@ -29,11 +29,6 @@ const callersCompose = `services:
     deploy: {placement: {constraints: [node.hostname == a]}}
 `
 
-// callByName asks Docker's DNS by itself, because the lab's busybox cannot resolve names in any other command.
-const callByName = `caller=$(docker ps --quiet --filter=name=callers-caller)
-	addr=$(docker exec $caller nslookup -type=a api. | awk '/^Address: / { print $2; exit }')
-	docker exec $caller wget -q -T 3 -O- "http://${addr:?the name is unknown}:8080/"`
-
 // TestANameSurvivesAnOutageOrIsNamedInTheStatus cuts off a machine whose app cannot move. With DOCKER=29, the other
 // engines can then forget that app's name.
 func TestANameSurvivesAnOutageOrIsNamedInTheStatus(t *testing.T) {
@@ -42,7 +37,7 @@ func TestANameSurvivesAnOutageOrIsNamedInTheStatus(t *testing.T) {
 	files := map[string]string{"compose.yaml": callersCompose}
 	upIn(l, "callers", files)
 	call := func() error {
-		_, err := l.Machine("a").Try(callByName)
+		_, err := l.Machine("a").Try("docker exec $(docker ps --quiet --filter=name=callers-caller) timeout 3 wget -q -O- http://api:8080/")
 		return err
 	}
 
