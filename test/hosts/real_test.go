@@ -210,6 +210,7 @@ func (s *realSite) call(ctx context.Context, client *http.Client, method, path, 
 	if err != nil {
 		return "", err
 	}
+	req.Header.Set("Accept", "*/*") // Without it, n8n has no pages but the first.
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Origin", strings.TrimSuffix(urlOf(s.name), "/"))
 	if s.authorization != "" {
@@ -278,7 +279,7 @@ func (s *realSite) passWeek(outcome string, texts ...string) {
 
 	s.inbox.await(s.Lab, append(texts, "Weekly update of "+s.name+" "+outcome)...)
 	confirmed, err := ledger.Verify(s.t.Context())
-	s.t.Logf("%d writes were confirmed, and %d requests have failed", confirmed, len(failures))
+	s.t.Logf("%d writes were confirmed, and %d requests have failed: %.500q", confirmed, len(failures), strings.Join(failures, "; "))
 	if err != nil {
 		s.t.Error(err)
 	}
@@ -289,12 +290,13 @@ func (s *realSite) passWeek(outcome string, texts ...string) {
 
 // readPages visits the site without a login. The function that it returns ends that, and returns the failures.
 func (s *realSite) readPages() (stop func() []string) {
+	stranger := &realSite{name: s.name}
 	var failures []string
 	var reading task.WaitGroup
 	ctx, cancel := context.WithCancel(s.t.Context())
 	reading.Go(func() {
 		for i := 0; task.Sleep(ctx, time.Second) == nil; i++ {
-			if _, err := s.Get(urlOf(s.name) + s.pages[i%len(s.pages)]); err != nil {
+			if _, err := stranger.call(s.t.Context(), newClient(s.Dial), "GET", s.pages[i%len(s.pages)], ""); err != nil {
 				failures = append(failures, err.Error())
 			}
 		}
