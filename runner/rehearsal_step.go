@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/errs"
 	"waypoint/internal/census"
+	"waypoint/internal/clock"
 	"waypoint/internal/filekind"
 	"waypoint/runner/datacheck"
 	"waypoint/runner/projectfile"
@@ -39,6 +41,7 @@ func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 	if err := p.startApps(ctx, apps); err != nil {
 		return err
 	}
+	releasedAt := time.Now()
 	if err := before.compare(ctx, o); err != nil {
 		return err
 	}
@@ -48,6 +51,10 @@ func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 	}
 	found := o.attempt.runner.trials.Of(o.Spec)
 	found.StartTime = time.Since(runningSince(ctx, o, serving))
+	// The release waits for the old versions to stop. That is no part of a start, unless the apps have taken longer still.
+	if time.Since(releasedAt) < readyPoll {
+		found.StartTime -= max(releasedAt.Sub(lastReadyAt(o, serving)), 0)
+	}
 
 	if err := p.Stage("verify", "", func() (string, error) { return verifyApps(ctx, o) }); err != nil {
 		return err
@@ -62,6 +69,16 @@ func rehearseApps(ctx context.Context, p *pipeline, apps []*projectfile.App) err
 	found.NewErrors = newErrors(o, apps, logsBefore, readLogs(ctx, o, apps))
 	o.attempt.runner.trials.Finish(o.Spec, found)
 	return nil
+}
+
+// lastReadyAt returns when the last of the job's new versions has become ready.
+func lastReadyAt(o *operation, serving []*deploymentpb.Deployment) (at time.Time) {
+	for _, d := range serving {
+		if d.GetFence().GetJobId() == o.Fence.GetJobId() {
+			at = clock.Later(at, d.GetEndedAt().AsTime())
+		}
+	}
+	return cmp.Or(at, time.Now())
 }
 
 // readLogs returns the output of one serving instance of each app, by app.
