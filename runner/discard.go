@@ -28,13 +28,15 @@ const (
 // tell of a kill for lack of memory, it returns the result of memoryShortage.
 func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment, instances []instance) string {
 	shortage := ""
-	wantsPID1 := false
+	wantsPID1, isRecorded := false, false
 	for _, i := range instances[:min(len(instances), failedShown)] {
 		text := strings.TrimRight(lastOutput(ctx, o, i, lastLines), "\n")
 		if text != "" {
 			o.Printf("last lines of %s:\n  | %s\n", i.name, strings.ReplaceAll(text, "\n", "\n  | "))
 		}
-		if o.Spec.UpdatesImages() {
+		// The first crash has the cause. A later instance may only just have begun.
+		if o.Spec.UpdatesImages() && !isRecorded {
+			isRecorded = text != ""
 			o.UpdateStage(jobpb.OutputStage, d.GetApp().GetApp(), jobpb.StageState_STAGE_STATE_SUCCEEDED, text)
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
