@@ -38,6 +38,23 @@ RUN false
 	}
 }
 
+func TestBuildsWithOtherSecretsShareNoStep(t *testing.T) {
+	b := newFixture(t)
+	build := func(secret string) string {
+		artifact := b.build("FROM busybox\nRUN --mount=type=secret,id=key cat /run/secrets/key /proc/sys/kernel/random/uuid >/page\n",
+			func(body *dockerfile.Body) { body.Secrets = map[string]string{"key": secret} })
+		return dockerd.Docker(t, "run", "--rm", artifact.Image.Name, "cat", "/page")
+	}
+
+	staging := build("staging")
+	if got := build("production"); !strings.HasPrefix(got, "production") {
+		t.Errorf("the second build has %q, want its own secret", got)
+	}
+	if got := build("staging"); got != staging {
+		t.Errorf("the first secret gives %q now, want %q from the cache", got, staging)
+	}
+}
+
 func TestBuildFails(t *testing.T) {
 	b := newFixture(t)
 	build := func() error {

@@ -55,7 +55,7 @@ type Body struct {
 	// are none by default.
 	BuildArgs map[string]string `hcl:"build_args,optional"`
 	// Secrets maps IDs to the values that `RUN --mount=type=secret,id=ID` provides. These values are not stored in the
-	// image. There are none by default.
+	// image. Builds with other values share no cached RUN step. There are none by default.
 	Secrets map[string]string `hcl:"secrets,optional"`
 	// Target is the stage of the Dockerfile to build. The default is the last stage.
 	Target string `hcl:"target,optional"`
@@ -151,6 +151,10 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	}
 	b.warnOfOwnFolders(req.App.Dir, req.Output)
 
+	secretsKey, err := b.secretsKey(req.App.Project)
+	if err != nil {
+		return err
+	}
 	args, env := b.arguments()
 	naming := []string{"--tag=" + name, "--label=" + image.BuildLabel + "=" + image.BuildID(req.App)}
 	maps.Copy(env, builderVariables(e.Endpoint))
@@ -175,7 +179,7 @@ func (b *Body) Run(ctx context.Context, req *plugin.BuildRequest, e *engine.Engi
 	startedAt := time.Now()
 	printed := headtail.New(keptOutput)
 	err = sandbox.Build(ctx, e, req.App, subprocess.Command{
-		Args:   slices.Concat(command, naming, sandbox.BuildArguments(e), args),
+		Args:   slices.Concat(command, naming, sandbox.BuildArguments(e), secretsKey, args),
 		Name:   "docker build",
 		Dir:    req.App.Dir,
 		Env:    env,
