@@ -40,4 +40,5 @@ database=$(setting MARIADB_DATABASE MYSQL_DATABASE)
 if [ "$role" = app ] && [ -n "$database" ]; then
 	set -- --database="$database" "$@"
 fi
-exec "$client" --user="$user" "$@"
+# The official images have no locale, without which MySQL's client takes its input for Latin-1.
+exec "$client" --user="$user" --default-character-set=utf8mb4 "$@"
