@@ -167,12 +167,9 @@ the next "waypoint up".`,
 			if at == "" {
 				return cli.Usagef(`-at is missing: "waypoint config history" shows when values have changed`)
 			}
-			t, err := parseRestoreTime(at, env.Now())
+			t, err := prepare.ValueTime(at, env.Now())
 			if err != nil {
-				return err
-			}
-			if t.IsZero() { // Today's date means the present.
-				t = env.Now()
+				return cli.Usagef("-at: %v", err)
 			}
 			sel, err := scope.selection(env, args, scope.scope.Select)
 			if err != nil {

@@ -134,6 +134,22 @@ func RestoreTime(text string, now time.Time) (time.Time, error) {
 	return t, errs.New(errs.Invalid, "%s is in the future", t.Format(TimeLayout))
 }
 
+// ValueTime returns the moment to which variables go back. A time with seconds includes its whole second, because lists show
+// the start of a value without its fraction.
+func ValueTime(text string, now time.Time) (time.Time, error) {
+	t, err := RestoreTime(text, now)
+	if err != nil || t.IsZero() { // Today's date means the present.
+		return now, err
+	}
+
+	_, unit, _ := parseAt(text, now) // It has just been read.
+	_, durationErr := amount.ParseDuration(strings.TrimSuffix(text, " ago"))
+	if unit == toSecond && durationErr != nil && t.Nanosecond() == 0 {
+		t = t.Add(time.Second - time.Nanosecond)
+	}
+	return t, nil
+}
+
 // BackupTime returns the latest time at which a volume's backup may have been made to be restored, or nil for no
 // limit. A time without seconds includes its whole minute, because the backup that users know as "the one of 10:30"
 // began a few seconds after 10:30:00.

@@ -86,3 +86,18 @@ func TestAMinuteIncludesItsBackupsButNotItsPoints(t *testing.T) {
 		}
 	}
 }
+
+func TestValueTimeIncludesTheSecondThatAListShows(t *testing.T) {
+	now := time.Date(2027, 1, 5, 12, 0, 0, 0, time.UTC)
+	began := now.Add(-time.Hour + 400*time.Millisecond)
+	for text, want := range map[string]time.Time{
+		LocalTime(began, now): now.Add(-time.Hour + time.Second - time.Nanosecond),
+		"11:00":               now.Add(-time.Hour),
+		"1h":                  now.Add(-time.Hour),
+		"2027-01-05":          now,
+	} {
+		if got, err := ValueTime(text, now); err != nil || !got.Equal(want) {
+			t.Errorf("ValueTime(%q) = %s, %v, want %s", text, got, err, want)
+		}
+	}
+}
