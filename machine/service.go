@@ -3,8 +3,8 @@
 // reboots its machine when that is drained for a reboot. It aborts the connections of containers to lost machines,
 // limits what containers use together, installs the system's updates, and reports facts about the machine.
 //
-// The service takes no orders but the answers to its own calls, and the fixed steps of checkpoints and trials. It must
-// not know how the cluster decides what it wants.
+// The service takes no orders but the answers to its own calls, and the fixed steps of checkpoints and trials. For
+// the runner, it lists what containers have written. It must not know how the cluster decides what it wants.
 //
 // The service keeps its WireGuard key and the last configuration in /var/lib/waypoint-machine. At boot it applies
 // that configuration before Docker starts, so the mesh and the swarm return without any server. Docker waits for the
@@ -186,7 +186,7 @@ func (s *Service) Run(ctx context.Context) error {
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
 		s.followPeers, s.observer.Run, s.syncImages, s.repairTunnels, s.reaper.Run, s.guard.Run, s.engine.run,
-		s.packages.Run, s.cfg.Volumes.Run)
+		s.packages.Run, s.serveLayers, s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {

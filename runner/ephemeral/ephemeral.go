@@ -1,5 +1,5 @@
 // Package ephemeral finds the data that apps have written outside of their volumes, and lose with their containers. It
-// asks the Docker engine of this machine what has changed in the containers' writable layers.
+// looks at what has changed in the writable layers of this machine's containers.
 //
 // It must not know which deployments serve, or what users are told.
 package ephemeral
@@ -8,9 +8,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -122,18 +120,12 @@ func (f *Finder) refresh(ctx context.Context, e *engine.Engine, id string) ([]*d
 		return last.data, err
 	}
 	c := inspected.Container
-	// The engine measures only the writable layer, whereas it compares all files of the image to list the changes.
 	if c.SizeRw != nil && *c.SizeRw == last.size {
 		return last.data, nil
 	}
-	diff, err := e.ContainerDiff(ctx, id, client.ContainerDiffOptions{})
+	written, err := readLayer(ctx, e, c)
 	if err != nil {
 		return last.data, err
-	}
-	written := layerOf(c, diff.Changes)
-	written.stat = func(name string) (container.PathStat, bool) {
-		found, err := e.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: name})
-		return found.Stat, err == nil
 	}
 	next := result{data: written.data()}
 	if ctx.Err() != nil {
@@ -147,19 +139,4 @@ func (f *Finder) refresh(ctx context.Context, e *engine.Engine, id string) ([]*d
 	defer f.mu.Unlock()
 	f.known[id] = next
 	return next.data, nil
-}
-
-func layerOf(c container.InspectResponse, changes []container.FilesystemChange) layer {
-	l := layer{changes: changes, workdir: path.Join("/", c.Config.WorkingDir)}
-	if declared := c.Config.Labels[engine.LabelDisposable]; declared != "" {
-		l.ignored = strings.Split(declared, "\n")
-	}
-	for _, mount := range c.Mounts {
-		l.ignored = append(l.ignored, mount.Destination)
-	}
-	for _, text := range []string{c.Created, c.State.StartedAt} {
-		start, _ := time.Parse(time.RFC3339Nano, text) // Without the time, no file counts as generated at a start.
-		l.starts = append(l.starts, start)
-	}
-	return l
 }

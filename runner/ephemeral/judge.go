@@ -30,7 +30,9 @@ var (
 	dataDirectory = regexp.MustCompile(`(?i)^\.?(uploads?|media|storage|data|dbs?|files|attachments|backups?|instance)$`)
 	// generatedPath matches the directories that frameworks and the programs of an image fill by themselves.
 	generatedPath = regexp.MustCompile(`^/(usr/(local/)?(s?bin|lib)|var/(spool|lib/(apache2|apt|dpkg|nginx|ssl|ucf)))/|` +
-		`/(\.(next|nuxt|pki|pm2|bun|yarn|corepack|composer)|node_modules|site-packages|staticfiles|storage/framework)/`)
+		`/(\.(next|nuxt|pki|pm2|bun|yarn|corepack|composer)|node_modules|site-packages|staticfiles|storage/framework)/|` +
+		// Caddy writes these at each start. Its certificates are data.
+		`/caddy/(instance\.uuid|last_clean\.json|autosave\.json|locks/.*)$`)
 	// temporaryPath matches what is temporary, unless it is a database.
 	temporaryPath = regexp.MustCompile(`(?i)/(te?mp|logs?|sessions?)/|\.(tmp|lock|log\.[\w.-]+)$|-shm$`)
 	// programFile matches code and settings, which are data only in a directory for data.

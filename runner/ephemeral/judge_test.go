@@ -64,6 +64,7 @@ func TestDataIsToldFromCachesAndGeneratedFiles(t *testing.T) {
 			"/app/.next/server/app/a.html", "/app/staticfiles/a.png", "/app/tmp/pids/server", "/app/log/production.log.1",
 			"/app/var/cache/prod/a", "/etc/nginx/a.json", "/app/__pycache__/a.pyc", "/app/public/sitemap.xml early", "/root/.cache/a.db",
 			"/app/uploads/.keep empty", "/app/media/latest link", "/volume/uploads/a", "/app/config.php", "/run/a",
+			"/data/caddy/instance.uuid early", "/data/caddy/last_clean.json", "/config/caddy/autosave.json",
 		},
 	} {
 		var got []string

@@ -12,7 +12,7 @@ ip link delete waypoint0 2>/dev/null || true
 for table in 'inet waypoint' 'bridge waypoint' 'inet waypoint_downloads'; do
 	nft "delete table $table" 2>/dev/null || true
 done
-rm -f /run/waypoint-confined-builds /etc/waypoint/destination
+rm -f /run/waypoint-confined-builds /run/waypoint-layers.sock /etc/waypoint/destination
 rm -rf /run/waypoint-volumes /var/lib/waypoint-machine /etc/waypoint/machine.env /etc/waypoint/runner.env
 # These are mounts of files and directories in volumes, whose files must stay.
 umount --lazy /run/waypoint-volumes-subpaths/* 2>/dev/null || true
