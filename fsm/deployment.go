@@ -55,6 +55,9 @@ func deploymentCreate(o *op, c *commandpb.DeploymentCreate) (*commandpb.Result, 
 	if o.active(nodeVersion6) {
 		row.FileFormat = deployment.GetFileFormat()
 	}
+	if o.active(nodeVersion9) {
+		row.StaticVariables = deployment.GetStaticVariables()
+	}
 	isLimited := o.caller.isLimited() || restoredRecipe(o, row.GetApp()).GetLimited()
 	if o.active(nodeVersion6) && isLimited {
 		row.OnlyMarkedValues = o.WithholdsShared(row.GetApp().GetProject(), row.GetApp().GetWorkspace())

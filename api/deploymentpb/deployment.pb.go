@@ -1585,9 +1585,12 @@ type Deployment struct {
 	// started_at is when the job has called StartDeployment, if it has. Since node version 8.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// console is set if sessions have kept its instances from starting their command. Since node version 8.
-	Console       *Console `protobuf:"bytes,1020,opt,name=console,proto3" json:"console,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Console *Console `protobuf:"bytes,1020,opt,name=console,proto3" json:"console,omitempty"`
+	// static_variables has the names of the variables that the project file gives its containers, and that all configuration
+	// overrides. Since node version 9.
+	StaticVariables []string `protobuf:"bytes,1100,rep,name=static_variables,json=staticVariables,proto3" json:"static_variables,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1896,6 +1899,13 @@ func (x *Deployment) GetStartedAt() *timestamppb.Timestamp {
 func (x *Deployment) GetConsole() *Console {
 	if x != nil {
 		return x.Console
+	}
+	return nil
+}
+
+func (x *Deployment) GetStaticVariables() []string {
+	if x != nil {
+		return x.StaticVariables
 	}
 	return nil
 }
@@ -3909,6 +3919,7 @@ type CreateDeploymentRequest struct {
 	Lifetime             Lifetime               `protobuf:"varint,50,opt,name=lifetime,proto3,enum=waypoint.deployment.Lifetime" json:"lifetime,omitempty"`                    // before node protocol 5, the deployment gets neither this nor restart_with
 	RestartWith          []string               `protobuf:"bytes,51,rep,name=restart_with,json=restartWith,proto3" json:"restart_with,omitempty"`                              // names of apps
 	Uses                 []string               `protobuf:"bytes,60,rep,name=uses,proto3" json:"uses,omitempty"`                                                               // before node protocol 5, the deployment does not get them
+	StaticVariables      []string               `protobuf:"bytes,1100,rep,name=static_variables,json=staticVariables,proto3" json:"static_variables,omitempty"`                // see Deployment
 	SleepSpec            *SleepSpec             `protobuf:"bytes,460,opt,name=sleep_spec,json=sleepSpec,proto3" json:"sleep_spec,omitempty"`                                   // before node protocol 5, the deployment does not get it
 	FileFormat           FileFormat             `protobuf:"varint,710,opt,name=file_format,json=fileFormat,proto3,enum=waypoint.deployment.FileFormat" json:"file_format,omitempty"`
 	unknownFields        protoimpl.UnknownFields
@@ -4060,6 +4071,13 @@ func (x *CreateDeploymentRequest) GetRestartWith() []string {
 func (x *CreateDeploymentRequest) GetUses() []string {
 	if x != nil {
 		return x.Uses
+	}
+	return nil
+}
+
+func (x *CreateDeploymentRequest) GetStaticVariables() []string {
+	if x != nil {
+		return x.StaticVariables
 	}
 	return nil
 }
@@ -6868,7 +6886,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xeb\r\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\x97\x0e\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
@@ -6918,7 +6936,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\bway_back\x18\x8e\a \x01(\v2\x1c.waypoint.deployment.WayBackR\awayBack\x12:\n" +
 	"\n" +
 	"started_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x127\n" +
-	"\aconsole\x18\xfc\a \x01(\v2\x1c.waypoint.deployment.ConsoleR\aconsole\"\xd1\x01\n" +
+	"\aconsole\x18\xfc\a \x01(\v2\x1c.waypoint.deployment.ConsoleR\aconsole\x12*\n" +
+	"\x10static_variables\x18\xcc\b \x03(\tR\x0fstaticVariables\"\xd1\x01\n" +
 	"\aConsole\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12:\n" +
 	"\x06leases\x18\x02 \x03(\v2\".waypoint.deployment.Console.LeaseR\x06leases\x1aX\n" +
@@ -7114,7 +7133,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\n" +
 	"allowances\x18\x02 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
 	"allowances\x12!\n" +
-	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"\x80\a\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"\xb3\a\n" +
 	"\x17CreateDeploymentRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
@@ -7136,7 +7155,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x05ports\x187 \x03(\v2\x1d.waypoint.deployment.PortSpecB\x05\x80\xe1\x18\x80\x02R\x05ports\x129\n" +
 	"\blifetime\x182 \x01(\x0e2\x1d.waypoint.deployment.LifetimeR\blifetime\x12'\n" +
 	"\frestart_with\x183 \x03(\tB\x04\x80\xe1\x18@R\vrestartWith\x12\x18\n" +
-	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\x12>\n" +
+	"\x04uses\x18< \x03(\tB\x04\x80\xe1\x18@R\x04uses\x121\n" +
+	"\x10static_variables\x18\xcc\b \x03(\tB\x05\x80\xe1\x18\x80\x02R\x0fstaticVariables\x12>\n" +
 	"\n" +
 	"sleep_spec\x18\xcc\x03 \x01(\v2\x1e.waypoint.deployment.SleepSpecR\tsleepSpec\x12A\n" +
 	"\vfile_format\x18\xc6\x05 \x01(\x0e2\x1f.waypoint.deployment.FileFormatR\n" +

@@ -32,7 +32,7 @@ type Source struct {
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`                                           // https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH, without a password
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`                                         // of the project's folder in the repository; empty: its root
 	Submodules    bool                   `protobuf:"varint,3,opt,name=submodules,proto3" json:"submodules,omitempty"`                            // get them too
-	OnlyPath      bool                   `protobuf:"varint,4,opt,name=only_path,json=onlyPath,proto3" json:"only_path,omitempty"`                // do not deploy commits that change nothing in path
+	OnlyPath      bool                   `protobuf:"varint,4,opt,name=only_path,json=onlyPath,proto3" json:"only_path,omitempty"`                // do not deploy commits that change nothing in path, in watch, or in the packages that path uses
 	HostKeys      []string               `protobuf:"bytes,5,rep,name=host_keys,json=hostKeys,proto3" json:"host_keys,omitempty"`                 // that the SSH server may have: "ssh-ed25519 AAAA..."
 	Poll          *durationpb.Duration   `protobuf:"bytes,6,opt,name=poll,proto3" json:"poll,omitempty"`                                         // interval; unset: only when a webhook asks for it
 	Branches      []*Branch              `protobuf:"bytes,7,rep,name=branches,proto3" json:"branches,omitempty"`                                 // sorted by workspace
@@ -46,7 +46,9 @@ type Source struct {
 	Answered      uint64                 `protobuf:"varint,14,opt,name=answered,proto3" json:"answered,omitempty"` // how many of these have been made
 	// auto_init lets jobs do without a waypoint.hcl: they add the files that "waypoint init" would write, and Compose files
 	// get the project's name, whatever they say. It stays set while the URL stays.
-	AutoInit      bool     `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
+	AutoInit bool `protobuf:"varint,16,opt,name=auto_init,json=autoInit,proto3" json:"auto_init,omitempty"`
+	// watch has further paths in the repository whose changes count for only_path. Since node version 9.
+	Watch         []string `protobuf:"bytes,17,rep,name=watch,proto3" json:"watch,omitempty"`
 	Host          *Host    `protobuf:"bytes,410,opt,name=host,proto3" json:"host,omitempty"`       // unset in a request: it stays while the URL does; since node version 5
 	Posting       *Posting `protobuf:"bytes,411,opt,name=posting,proto3" json:"posting,omitempty"` // only in answers of GetProject
 	unknownFields protoimpl.UnknownFields
@@ -193,6 +195,13 @@ func (x *Source) GetAutoInit() bool {
 		return x.AutoInit
 	}
 	return false
+}
+
+func (x *Source) GetWatch() []string {
+	if x != nil {
+		return x.Watch
+	}
+	return nil
 }
 
 func (x *Source) GetHost() *Host {
@@ -611,7 +620,7 @@ var File_api_gitpb_git_proto protoreflect.FileDescriptor
 
 const file_api_gitpb_git_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x05\n" +
+	"\x13api/gitpb/git.proto\x12\fwaypoint.git\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7\x05\n" +
 	"\x06Source\x12\x17\n" +
 	"\x03url\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x03url\x12\x19\n" +
 	"\x04path\x18\x02 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x12\x1e\n" +
@@ -631,7 +640,8 @@ const file_api_gitpb_git_proto_rawDesc = "" +
 	"\rproblem_since\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fproblemSince\x12\x14\n" +
 	"\x05asked\x18\r \x01(\x04R\x05asked\x12\x1a\n" +
 	"\banswered\x18\x0e \x01(\x04R\banswered\x12\x1b\n" +
-	"\tauto_init\x18\x10 \x01(\bR\bautoInit\x12'\n" +
+	"\tauto_init\x18\x10 \x01(\bR\bautoInit\x12\x1f\n" +
+	"\x05watch\x18\x11 \x03(\tB\t\xf8\xe0\x18\x80\b\x80\xe1\x18@R\x05watch\x12'\n" +
 	"\x04host\x18\x9a\x03 \x01(\v2\x12.waypoint.git.HostR\x04host\x120\n" +
 	"\aposting\x18\x9b\x03 \x01(\v2\x15.waypoint.git.PostingR\aposting\"\x8e\x01\n" +
 	"\x04Host\x12\x12\n" +

@@ -610,7 +610,9 @@ type Spec struct {
 	// ask_guards ends the job as canceled before any change if it would remove a login, a password or a list of networks.
 	AskGuards bool `protobuf:"varint,1022,opt,name=ask_guards,json=askGuards,proto3" json:"ask_guards,omitempty"`
 	// for_console lets a restore start the containers of a deployment that has crashed, if a session still waits for one.
-	ForConsole    bool `protobuf:"varint,1021,opt,name=for_console,json=forConsole,proto3" json:"for_console,omitempty"`
+	ForConsole bool `protobuf:"varint,1021,opt,name=for_console,json=forConsole,proto3" json:"for_console,omitempty"`
+	// upload_path is the project's directory in the folder of upload_id. Empty: that folder. Since node version 9.
+	UploadPath    string `protobuf:"bytes,1100,opt,name=upload_path,json=uploadPath,proto3" json:"upload_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1042,6 +1044,13 @@ func (x *Spec) GetForConsole() bool {
 		return x.ForConsole
 	}
 	return false
+}
+
+func (x *Spec) GetUploadPath() string {
+	if x != nil {
+		return x.UploadPath
+	}
+	return ""
 }
 
 // Build is what an update gives an app.
@@ -3418,7 +3427,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\x06labels\x18\x03 \x03(\v2 .waypoint.job.Target.LabelsEntryB\x04\x80\xe1\x18@R\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x13\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdf\x13\n" +
 	"\x04Spec\x125\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x17.waypoint.job.OperationR\toperation\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x10\n" +
@@ -3490,7 +3499,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\n" +
 	"ask_guards\x18\xfe\a \x01(\bR\taskGuards\x12 \n" +
 	"\vfor_console\x18\xfd\a \x01(\bR\n" +
-	"forConsole\x1a<\n" +
+	"forConsole\x12'\n" +
+	"\vupload_path\x18\xcc\b \x01(\tB\x05\xf8\xe0\x18\x80 R\n" +
+	"uploadPath\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +

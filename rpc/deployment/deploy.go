@@ -107,6 +107,9 @@ func newDeployment(ctx context.Context, req *deploymentpb.CreateDeploymentReques
 		Demands:    req.GetDemands(),
 		Ports:      req.GetPorts(),
 		Uses:       req.GetUses(),
+
+		StaticVariables: req.GetStaticVariables(),
+
 		SleepSpec:  req.GetSleepSpec(),
 		FileFormat: req.GetFileFormat(),
 	}

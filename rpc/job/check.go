@@ -165,7 +165,7 @@ func checkFolder(spec *jobpb.Spec, needed bool) error {
 		return errs.New(errs.Invalid,
 			"the job has a malformed upload_id, or a folder or repository beside it: send one of them")
 	case spec.GetUploadId() != "":
-		return nil
+		return remote.CheckPath(spec.GetUploadPath())
 	case from.GetUrl() != "":
 		return checkSource(spec)
 	case (needed || spec.GetFolder() != "") && !filepath.IsAbs(spec.GetFolder()):

@@ -118,6 +118,9 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 	if needsVersion8(spec) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 8 {
 		return nil, errs.New(errs.Unimplemented, `this needs release 0.6 on all servers: see "waypoint operator upgrade check"`)
 	}
+	if state.FirstRelease(spec) == "0.7" && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 9 {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.7 on all servers: see "waypoint operator upgrade check"`)
+	}
 	// Older servers do not let a runner end its job for a question.
 	spec.AskImages = spec.GetAskImages() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion >= 6
 	id := req.GetId()

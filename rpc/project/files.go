@@ -29,6 +29,9 @@ func (s *Service) checkSupported(ctx context.Context, req *projectpb.ApplyProjec
 		return errs.New(errs.Unimplemented,
 			`this change of a project needs release 0.3 on all servers: see "waypoint operator upgrade check"`)
 	}
+	if len(req.GetSource().GetWatch()) > 0 && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 9 {
+		return errs.New(errs.Unimplemented, `-watch needs release 0.7 on all servers: see "waypoint operator upgrade check"`)
+	}
 	return nil
 }
 

@@ -102,6 +102,15 @@ func checkSource(s *gitpb.Source) (*gitpb.Source, error) {
 		Username:   s.GetUsername(),
 		AutoInit:   s.GetAutoInit(),
 	}
+	for _, watched := range s.GetWatch() {
+		if err := remote.CheckPath(watched); err != nil {
+			return nil, err
+		}
+		if strings.ContainsAny(watched, "*?[") {
+			return nil, errs.New(errs.Invalid, "%.100q is a pattern: name a directory or a file to watch", watched)
+		}
+		clean.Watch = append(clean.Watch, path.Clean("/" + watched)[1:])
+	}
 	seen := map[string]bool{}
 	for _, b := range s.GetBranches() {
 		if err := names.Check("workspace", b.GetWorkspace()); err != nil {
