@@ -97,7 +97,8 @@ func configSetCommand() *cli.Command {
 	f := cli.NewFlags()
 	scope := configScopeFlags(f)
 	target := configFileFlags(f)
-	files := envFileFlags(f)
+	approval := overrideFlag(f)
+	files := envFileFlags(f, approval)
 	var previews bool
 	f.Bool(&previews, "previews",
 		"also give the values to previews, and to deployments by tokens that are limited to workspaces")
@@ -107,7 +108,8 @@ func configSetCommand() *cli.Command {
 		Synopsis: "Set configuration variables",
 		Args:     "[NAME=VALUE...]",
 		Help: `Running instances receive the change immediately; the app's policy ("waypoint config policy") decides
-when it takes effect. The variables in one command are set together, or not at all.
+when it takes effect. The variables in one command are set together, or not at all. Before a value overrides one of
+the project file or of a database block, the command asks on a terminal, and otherwise warns.
 
 NAME=@FILE reads the value from a file, and NAME=@- from standard input. Both remove a byte order mark and one
 trailing newline, and convert Windows line endings. NAME=@@x sets the text "@x". With -file, the instances write the
@@ -157,6 +159,9 @@ unmodified value to a file instead of setting an environment variable. To undo t
 			}
 			if len(files.paths) > 0 {
 				return files.run(ctx, env, conn, to, request.GetChanges(), previews)
+			}
+			if err := confirmChanges(ctx, env, conn, approval, request.GetChanges()); err != nil {
+				return err
 			}
 			return changeConfig(ctx, env, conn, request)
 		},

@@ -27,10 +27,12 @@ type envFiles struct {
 	flags  *cli.Flags
 	paths  []string
 	dryRun bool
+
+	approval *cli.Approval
 }
 
-func envFileFlags(f *cli.Flags) *envFiles {
-	e := &envFiles{flags: f}
+func envFileFlags(f *cli.Flags, approval *cli.Approval) *envFiles {
+	e := &envFiles{flags: f, approval: approval}
 	f.List(&e.paths, "env-file", complete.PredictFiles("*"),
 		"set the variables in this .env `file`, or - for standard input; may be repeated")
 	f.Bool(&e.dryRun, "dry-run", "only show what -env-file would change")
@@ -68,15 +70,20 @@ func (e *envFiles) run(
 	for _, arg := range args {
 		result.Set(arg.GetName(), arg.GetValue())
 	}
-	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-		api := configpb.NewConfigClient(cc)
-		current, err := api.Get(ctx, &configpb.GetRequest{Scope: scope, Exact: true})
-		if err != nil {
-			return fmt.Errorf("get configuration of %s: %w", output.ConfigScope(scope), err)
+	now, err := readSurroundings(ctx, env, conn, scope, true)
+	if err != nil {
+		return err
+	}
+	request := result.Compare(now, previews)
+	if !e.dryRun {
+		if err := confirmOverrides(env, e.approval, result.Overrides); err != nil {
+			return err
 		}
-		request := result.Compare(scope, current.GetVariables(), previews)
+	}
+
+	return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
 		if len(request.GetChanges()) > 0 && !e.dryRun {
-			reply, err := api.Set(ctx, request)
+			reply, err := configpb.NewConfigClient(cc).Set(ctx, request)
 			if err != nil {
 				return fmt.Errorf("change %s of %s: %w",
 					amount.Count(len(request.GetChanges()), "variable"), output.ConfigScope(scope), err)
@@ -120,6 +127,9 @@ func (r *envImport) write(env *cli.Env, scope *configpb.Scope, dryRun bool) erro
 		b.WriteString("+ " + name + "\n")
 	}
 	for _, name := range r.Changed {
+		if slices.Contains(r.Overrides, name) {
+			name += " (overrides the project file)"
+		}
 		b.WriteString("~ " + name + "\n")
 	}
 	fmt.Fprintf(&b, "For %s: %d added, %d changed, %d unchanged, %d skipped.\n",

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/command/cli"
 	"waypoint/errs"
+	"waypoint/test/clitest"
 )
 
 const (
@@ -190,5 +191,32 @@ func TestConfigSetNamesAppsThatKeepTheirOwnValue(t *testing.T) {
 	_, stderr := w.Succeeds("config", "set", "NAME=x")
 	if want := "shop/web keeps its own NAME, from its waypoint.hcl. To replace that too, add -app=web.\n"; stderr != want {
 		t.Errorf("got %q, want %q", stderr, want)
+	}
+}
+
+func TestConfigSetAsksOrWarnsBeforeOverridingTheProjectFile(t *testing.T) {
+	for _, args := range [][]string{{"config", "set", "-env-file=.env"}, {"config", "set", "DATABASE_URL=dev"}} {
+		w := newTestEnv(t)
+		w.WriteProject("shop", "web")
+		w.WriteFile(".env", "DATABASE_URL=dev")
+		file := &configpb.Scope{Project: "shop", App: "web", Workspace: "default", Deployment: "x"}
+		current := &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "DATABASE_URL", Scope: file}}}
+		w.Cluster.Answer(configGet, current)
+		w.Cluster.Answer("waypoint.config.Config/ListNames", current)
+		w.Cluster.Answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{})
+		w.Cluster.Answer(configSet, &configpb.SetResponse{})
+
+		if _, stderr := w.Succeeds(args...); !strings.Contains(stderr, "Warning") || !strings.Contains(stderr, "DATABASE_URL") {
+			t.Errorf("%q has said %q, want a warning about DATABASE_URL", args, stderr)
+		}
+
+		w.Stdin = strings.NewReader("n\n")
+		w.Terminal = &clitest.Terminal{Streams: map[any]bool{w.Stdin: true}}
+		if _, stderr := w.Exits(cli.ExitFailure, args...); !strings.Contains(stderr, "[y/N]") {
+			t.Errorf("%q has said %q, want a question", args, stderr)
+		}
+		if calls := w.Cluster.Called(configSet); calls != 1 {
+			t.Errorf("%q has set variables %d times, want only without the terminal", args, calls)
+		}
 	}
 }

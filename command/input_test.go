@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"waypoint/api/configpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
 	"waypoint/api/logspb"
 	"waypoint/command/cli"
@@ -108,7 +109,9 @@ func TestEnvFileSetsWhatDiffers(t *testing.T) {
 	w.WriteProject("shop", "web")
 	w.Environ = append(w.Environ, "REGION=eu", "WAYPOINT_SERVER_X=secret")
 	w.WriteFile(".env", "SAME=1\nOLD=0\nexport OLD=\"a\nb\"\nURL=$REGION${WAYPOINT_SERVER_X}\nUNSET\nsecret\nA[0]=1\nWAYPOINT_SERVER_TOKEN=secret\nARG=1\n")
-	w.Cluster.Answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "SAME", Value: "1"}, {Name: "OLD", Value: "0"}, {Name: "OTHER"}}})
+	web := &configpb.Scope{Project: "shop", App: "web"}
+	w.Cluster.Answer(configGet, &configpb.GetResponse{Variables: []*configpb.Variable{{Name: "SAME", Value: "1", Scope: web}, {Name: "OLD", Value: "0"}, {Name: "OTHER"}}})
+	w.Cluster.Answer("waypoint.deployment.DeploymentService/Status", &deploymentpb.StatusResponse{})
 	w.Cluster.Answer(configSet, &configpb.SetResponse{})
 	const summary = "+ ARG\n+ URL\n~ OLD\nFor shop/web: 2 added, 1 changed, 1 unchanged, 5 skipped.\n"
 	if w.Prints(summary+"Nothing was set, because of -dry-run.\n", "config", "set", "-env-file=.env", "-dry-run"); w.Cluster.Called(configSet) > 0 {
@@ -129,7 +132,7 @@ Warning: .env:5: URL has the value of $REGION in this shell.
 	}
 	w.Stdin = strings.NewReader("SAME=1")
 	stdout, _ := w.Succeeds("config", "set", "-env-file=-", "-json")
-	if got := strings.Join(strings.Fields(stdout), ""); got != `{"variables":[],"added":[],"changed":[],"unchanged":["SAME"],"skipped":[],"warnings":[]}` {
+	if got := strings.Join(strings.Fields(stdout), ""); got != `{"variables":[],"added":[],"changed":[],"unchanged":["SAME"],"skipped":[],"warnings":[],"overrides":[],"shadowed":[]}` {
 		t.Error(got)
 	}
 	w.WriteFile(".env", "A=1\nB='")

@@ -18,6 +18,10 @@ type EnvImport struct {
 	Unchanged []string  `json:"unchanged"`
 	Skipped   []EnvNote `json:"skipped"`
 	Warnings  []EnvNote `json:"warnings"`
+	// Overrides are those of Changed that replace a value of the project file.
+	Overrides []string `json:"overrides"`
+	// Shadowed are set, but some app keeps the value of its project file.
+	Shadowed []string `json:"shadowed"`
 
 	values map[string]string
 }
@@ -37,6 +41,8 @@ func NewEnvImport() *EnvImport {
 		Unchanged: []string{},
 		Skipped:   []EnvNote{},
 		Warnings:  []EnvNote{},
+		Overrides: []string{},
+		Shadowed:  []string{},
 		values:    map[string]string{},
 	}
 }
@@ -100,26 +106,31 @@ func skipReason(entry envfile.Entry, hasShell bool) string {
 	return ""
 }
 
-// Compare records which variables are added, changed and unchanged, and returns the request that sets the added and
-// changed ones. Current has the variables of exactly that scope, with their values.
-func (r *EnvImport) Compare(scope *configpb.Scope, current []*configpb.Variable, previews bool) *configpb.SetRequest {
-	byName := map[string]*configpb.Variable{}
-	for _, v := range current {
-		byName[v.GetName()] = v
-	}
+// Compare records which variables are added, changed and unchanged for the apps, and returns the request that sets the
+// added and changed ones. The surroundings must have their values.
+func (r *EnvImport) Compare(now *Surroundings, previews bool) *configpb.SetRequest {
 	request := &configpb.SetRequest{}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
-		old := byName[name]
-		switch {
-		case old == nil:
-			r.Added = append(r.Added, name)
-		case old.GetValue() != r.values[name] || old.GetFile() != nil || (previews && !old.GetPreviews()):
+		if now.IsShadowed(name) {
+			r.Shadowed = append(r.Shadowed, name)
+		}
+
+		old := now.inherited(name)
+		differs := old != nil && (old.GetValue() != r.values[name] || old.GetFile() != nil)
+		switch own := now.own(name); {
+		case now.Overrides(name):
+			r.Overrides = append(r.Overrides, name)
 			r.Changed = append(r.Changed, name)
+		case differs || (own != nil && previews && !own.GetPreviews()):
+			r.Changed = append(r.Changed, name)
+		case own == nil:
+			r.Added = append(r.Added, name)
 		default:
 			r.Unchanged = append(r.Unchanged, name)
 			continue
 		}
-		change := &configpb.Change{Scope: scope, Name: name, Value: r.values[name], Previews: previews}
+
+		change := &configpb.Change{Scope: now.scope, Name: name, Value: r.values[name], Previews: previews}
 		request.Changes = append(request.Changes, change)
 	}
 	return request

@@ -68,13 +68,13 @@ func (p *envPage) review(v *view) (*configpb.SetRequest, error) {
 	if err := result.Read(".env", []byte(p.Text), nil); err != nil {
 		return nil, errs.New(errs.Invalid, "the text is not a valid .env file: %w", err)
 	}
-	current, err := configpb.NewConfigClient(v.conn).Get(v.ctx, &configpb.GetRequest{Scope: scope, Exact: true})
+	now, err := prepare.ReadSurroundings(v.ctx, v.conn, scope, true)
 	if err != nil {
 		return nil, err
 	}
-	request := result.Compare(scope, current.GetVariables(), p.Previews)
+	request := result.Compare(now, p.Previews)
 	p.Result = result
-	p.Reviewed = fingerprint(p.For, p.Text, p.Previews, result.Added, result.Changed)
+	p.Reviewed = fingerprint(p.For, p.Text, p.Previews, result.Added, result.Changed, result.Overrides)
 	return request, nil
 }
 
