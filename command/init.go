@@ -55,7 +55,8 @@ func initCommand() *cli.Command {
 		Help: `If there is no waypoint.hcl in this directory or its parents, this command writes one. It starts from
 what it finds here: Compose files, a Dockerfile, a Procfile, a server or a static site. If it finds none, it writes an
 example app. For Python, Ruby, PHP, JavaScript and Go apps, it also writes a Dockerfile, and adds their workers and
-databases. It ignores a Compose file that only starts services for local development, unless COMPOSE_FILE selects that
+databases. In the root of an npm, pnpm, Yarn or Bun workspace, the project gets all its apps; in an app's directory,
+only that app. It ignores a Compose file that only starts services for local development, unless COMPOSE_FILE selects that
 file.
 
 The command never overwrites a file. It reports everything in the project file that "waypoint up" would refuse, with
@@ -132,6 +133,9 @@ func (opts *initFlags) prepare(ctx context.Context, env *cli.Env) (*findings, er
 		return nil, fmt.Errorf("cannot translate the Compose files (see \"waypoint help compose\"):\n%w", err)
 	}
 	if found != nil {
+		if missing := starter.MissingApp(env.Dir); missing != "" && !wantsCompose {
+			found.Warnings = append(found.Warnings, missing)
+		}
 		return found, opts.writeDraft(env, found.draft)
 	}
 	if opts.databases {

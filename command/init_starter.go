@@ -13,7 +13,7 @@ import (
 
 // writeStarter writes and checks a project file for a directory without Compose files.
 func (opts *initFlags) writeStarter(env *cli.Env) (*findings, error) {
-	project, err := starter.For(env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
+	project, err := starter.For(string(filepath.Separator), env.Dir, cmp.Or(opts.name, projectName(filepath.Base(env.Dir))))
 	if err != nil {
 		return nil, err
 	}

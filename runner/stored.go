@@ -51,6 +51,9 @@ func (s fetchStage) autoInit(ctx context.Context, f *projectFolder) error {
 	case proposes && (!isDescribed || hasOnlyLaptopFile):
 		return s.proposeFiles(ctx, f)
 	case proposes:
+		if missing := starter.MissingApp(f.path); missing != "" && path == f.path && !namesComposeFile {
+			f.warnings = []string{missing}
+		}
 		return s.withdrawFiles(ctx)
 	case len(added) > 0:
 		return s.addFiles(f, added)
@@ -76,7 +79,7 @@ func (s fetchStage) autoInit(ctx context.Context, f *projectFolder) error {
 
 // proposeFiles adds what "waypoint init" would write, and stores it for the project's further jobs.
 func (s fetchStage) proposeFiles(ctx context.Context, f *projectFolder) error {
-	proposal, err := starter.For(f.path, s.Spec.GetProject())
+	proposal, err := starter.For(f.root(), f.path, s.Spec.GetProject())
 	if err != nil {
 		return err
 	}

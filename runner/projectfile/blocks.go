@@ -126,6 +126,10 @@ type partsBlock struct {
 	// BeforeRelease is a command with its arguments, such as a migration. It runs once in an instance of each new
 	// version, before that version gets traffic. By default, no command runs.
 	BeforeRelease []string `hcl:"before_release,optional"`
+	// Watch lists the directories and files that the app is built from, relative to the project's directory. A name may
+	// have `*`. A push that changes none of them [leaves the app alone](../guides/ci.md#monorepos). By default, each
+	// push deploys the app.
+	Watch []string `hcl:"watch,optional"`
 	// DisableEntrypoint runs the app without the [entrypoint](entrypoint.md), so that it has no logs, exec sessions,
 	// configuration or URL. The default is the value at the top level, or else false.
 	DisableEntrypoint boolExpr `hcl:"disable_entrypoint,optional"`

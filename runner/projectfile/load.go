@@ -279,6 +279,9 @@ func (l *loader) apply(app *App, parts *partsBlock, scope *hcl.EvalContext) hcl.
 	if parts.BeforeRelease != nil {
 		app.BeforeRelease = parts.BeforeRelease
 	}
+	if parts.Watch != nil {
+		app.Watch = parts.Watch
+	}
 	var diags, d hcl.Diagnostics
 	app.NoEntrypoint, diags = boolValue(parts.DisableEntrypoint, scope, app.NoEntrypoint)
 	diags = append(diags, app.applyService(parts.URL, parts.Health)...)

@@ -89,6 +89,8 @@ type App struct {
 	// BeforeRelease is a command that runs once in an instance of each new version
 	// before that version gets traffic. It may be empty.
 	BeforeRelease []string
+	// Watch has globs for what the app is built from, relative to the project's directory. Without any, that is everything.
+	Watch []string
 	// Service has the settings of the url and health blocks. It is never nil.
 	Service *deploymentpb.Service
 	// Rules are the url block's rules for requests. They are nil if the app has no url block.

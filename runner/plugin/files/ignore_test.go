@@ -18,7 +18,7 @@ func TestStaticSiteOfInitLeavesOutPrivateFiles(t *testing.T) {
 		".env": "x", "blog/.env.local": "x", ".well-known/.env": "x", "production.env": "x", ".git/config": "x",
 		".ssh/id": "x", "waypoint.hcl": "x", "a.auto.wpvars.json": "x", "node_modules/a/b.js": "x",
 	})
-	project, err := starter.For(a.Dir, "site")
+	project, err := starter.For(a.Dir, a.Dir, "site")
 	must.NoError(t, err)
 	file, mistakes := hclsyntax.ParseConfig([]byte(project.Text), "", hcl.InitialPos)
 	var site Body

@@ -14,6 +14,8 @@ type image struct {
 	Command []string // starts the server
 	Program string   // the main package of Go
 	Public  string   // Apache's document root, or the directory of a built site
+	// Fallback is the page that a site has for unknown paths. Without one, these get the status 404.
+	Fallback string
 	// HasFrontController says that Apache passes the requests for unknown paths to index.php.
 	HasFrontController bool
 	Assets             *assets // nil unless a stage of its own builds them

@@ -26,7 +26,7 @@ func planLaravel(v *server) error {
 		"APP_ENV":     `"production"`,
 		"APP_DEBUG":   `"false"`,
 		"APP_KEY":     `"base64:${var.secret_key}"`,
-		"APP_URL":     "var.url",
+		"APP_URL":     ownURL,
 		"LOG_CHANNEL": `"stderr"`,
 	}
 	wanted := []string{"pcntl"} // A worker needs it to finish its job when it is stopped.

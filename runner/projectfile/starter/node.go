@@ -9,8 +9,6 @@ import (
 	"waypoint/errs"
 )
 
-const prismaSchema = "prisma/schema.prisma"
-
 var nodeProgram = regexp.MustCompile(`\b(node|npm|npx|pnpm|yarn|bun)\s`)
 
 // hasOtherLanguage reports whether package.json may only have the tools for the assets of another app.
@@ -82,7 +80,7 @@ func (s sources) nodeCommand() []string {
 		return []string{"node", watched[2]}
 	case s.has("server.js"):
 		return []string{"node", "server.js"}
-	case regexp.MustCompile(`nux[ti] build`).MatchString(s.npm.commands("build")):
+	case regexp.MustCompile(`nux[ti] build`).MatchString(s.npm.commands("build")), s.npm.uses("nitro") && s.npm.Scripts.Build != "":
 		return []string{"node", ".output/server/index.mjs"}
 	}
 	if file, _ := s.search(`Bun\.serve\(|import \{[^}]*\bserve\b[^}]*\} from ["']bun["']`, "index.ts", "server.ts", "src/index.ts"); file != "" {
@@ -139,6 +137,11 @@ func planAstro(v *server) error {
 	}
 	v.Ignored = []string{".astro", "dist"}
 	v.Env["HOST"] = `"0.0.0.0"`
+	// See https://docs.astro.build/en/reference/configuration-reference/#securityalloweddomains
+	if !v.src.mentions(`allowedDomains`, v.src.glob("astro.config.*")...) {
+		v.warn(`behind a proxy, Astro refuses forms with 403 until its configuration names the site's domains: ` +
+			`add security: { allowedDomains: [{ hostname: "www.example.com" }] } there`)
+	}
 	v.planJavaScript(v.ownCommandOr("node", "dist/server/entry.mjs"))
 	return nil
 }
@@ -165,47 +168,38 @@ func (v *server) planJavaScript(command []string, cleanups ...string) {
 	if script := v.src.npm.firstScript("worker", "start:worker", "worker:start"); v.src.npm.startsServer(script) {
 		v.addWorker("worker", manager.program, "run", script)
 	}
+
 	var build []string
-	if v.src.has(prismaSchema) {
-		build = append(build, strings.Join(append(manager.exec, "prisma", "generate"), " "))
+	if schema := v.src.nearest(prismaSchema); schema != "" {
+		build = append(build, in(prismaDir(schema), strings.Join(append(manager.exec, "prisma", "generate"), " ")))
 	}
-	if script := v.src.npm.firstScript("heroku-postbuild", "build"); script != "" {
-		build = append(build, manager.program+" run "+script)
-	}
+	own, migrations := v.src.buildSteps()
+	build = slices.Concat(build, v.usedBuilds(), own)
 	if len(build) > 0 {
 		v.addBuild(append(build, cleanups...)...)
 	}
-	if v.OwnDockerfile != "" { // Such images seldom have the tools for migrations.
-		return
-	}
-	isJournal := func(file string) bool { return strings.HasSuffix(file, "/meta/_journal.json") }
-	if v.src.npm.uses("drizzle-kit") && slices.ContainsFunc(v.src.files, isJournal) {
-		v.Migration = append(manager.exec, "drizzle-kit", "migrate")
-	}
-	if script := v.src.npm.firstScript("db:migrate", "migrate"); script != "" {
-		v.Migration = []string{manager.program, "run", script}
-	}
-	if v.src.has(prismaSchema) { // A script would rather run "migrate dev", which may reset the database.
-		v.Migration = append(manager.exec, "prisma", "migrate", "deploy")
-		if len(v.src.glob("prisma/migrations/*/migration.sql")) == 0 {
-			v.warn(`prisma/migrations has no migration, so the database gets no tables: run "prisma migrate dev", and commit the result`)
-		}
+	if v.OwnDockerfile == "" { // Other images seldom have the tools for migrations.
+		v.planMigration(migrations)
 	}
 }
 
 // planNodeServices gives the app its databases.
 func (v *server) planNodeServices() {
-	settings := append(v.src.glob(prismaSchema, ".env.example"), v.src.code()...)
-	if v.src.npm.uses("bullmq", "bull", "ioredis", "redis") && v.src.mentions(`\bREDIS_URL\b`, settings...) {
+	schema := v.src.nearest(prismaSchema)
+	settings := append([]string{schema, v.src.nearest(exampleEnv)}, v.src.allCode()...)
+	if v.src.links("bullmq", "bull", "ioredis", "redis") && v.src.mentions(`\bREDIS_URL\b`, settings...) {
 		v.addDatabase(redis, "REDIS_URL")
+		if _, required := v.src.schema(); slices.Contains(required, "REDIS_URL") {
+			v.placeholders = append(v.placeholders, "REDIS_URL=redis://localhost")
+		}
 	}
-	provider := v.src.value(`provider\s*=\s*"(sqlite|postgresql|mysql|mongodb)"`, prismaSchema)
+	provider := v.src.value(`provider\s*=\s*"(sqlite|postgresql|mysql|mongodb)"`, schema)
 	variable := v.src.value(`(?:env\W{1,3}|(?m:^))((?:\w+_)?(?:POSTGRES|DATABASE|PG|DB)_?(?:URL|URI|CONNECTION_STRING))\b`, settings...)
 	variable = cmp.Or(variable, "DATABASE_URL")
 	_, examples := v.src.examples()
-	isPrismaSQLite := provider == "sqlite" && !v.src.mentions(`"file:`, prismaSchema)
+	isPrismaSQLite := provider == "sqlite" && !v.src.mentions(`"file:`, schema)
 	switch {
-	case provider == "postgresql" || (provider == "" && v.src.npm.uses("pg", "postgres", "pg-promise") && v.src.sqliteSign() == ""):
+	case provider == "postgresql" || (provider == "" && v.src.links("pg", "postgres", "pg-promise") && v.src.sqliteSign() == ""):
 		v.addDatabase(postgres, variable)
 		v.placeholders = append(v.placeholders, variable+"=postgresql://localhost/unused")
 		if !v.src.mentions(`\b`+variable+`\b`, settings...) {

@@ -33,6 +33,7 @@ var (
 
 // manifest is a package.json.
 type manifest struct {
+	Name            string            `json:"name"`
 	Scripts         scripts           `json:"scripts"`
 	Dependencies    map[string]string `json:"dependencies"`
 	DevDependencies map[string]string `json:"devDependencies"`
@@ -131,6 +132,7 @@ type packageManager struct {
 // packageManager returns the app's package manager, in a version that reads its lock file. Corepack is not used, because
 // Node.js lacks it from version 25 on, and because it takes the newest version unless the app names one.
 func (s sources) packageManager() packageManager {
+	s = s.root()
 	declared := regexp.MustCompile(`^(pnpm|yarn|bun)@(\d+\.\d+\.\d+)`).FindStringSubmatch(s.npm.PackageManager)
 	var name, version string
 	if declared != nil {
@@ -192,6 +194,9 @@ func (s sources) nodeVersion() string {
 	codenames := map[string]string{"hydrogen": "18", "iron": "20", "jod": "22"}
 	declared, _, _ := strings.Cut(s.declaredVersion("node(?:js)?", ".nvmrc", ".node-version"), ".")
 	allowed := s.value(`"(?:engines|volta)"\s*:\s*\{[^}]*"node"\s*:\s*"([^"]+)"`, "package.json")
+	if s.member != nil && declared+allowed == "" {
+		return s.root().nodeVersion()
+	}
 	candidates := []string{"24", "22", "26", "20", "18", "16"}
 	return cmp.Or(declared, codenames[s.value(`^lts/(\w+)`, ".nvmrc")], allowedVersion(candidates, allowed), candidates[0])
 }
@@ -208,30 +213,65 @@ func (v *server) installPackages(to *stageSteps) {
 		// Some images have a Yarn of their own, which --force replaces.
 		to.Tools = append(to.Tools, run("npm install --global --force "+strings.Join(tools, " "), "rm -rf ~/.npm"))
 	}
+	mounts := v.tokenMounts(to)
+	if v.src.member != nil {
+		v.installFromRoot(to, run(mounts+manager.install))
+		return
+	}
 	hasMembers := len(v.src.npm.Workspaces) > 0 || v.src.mentions(`(?m)^packages:\s*(?:- *["']?\.["']?\s*)?(?:- |\[) *["']?(?:\./)?\w`, "pnpm-workspace.yaml")
 	if hasMembers || v.src.mentions(`"(file|link|portal|workspace):`, "package.json") {
-		to.Steps = append(to.Steps, run(manager.install))
+		to.Steps = append(to.Steps, run(mounts+manager.install))
 		return
 	}
 	manifests := []string{npmLock, yarnLock, pnpmLock, "bun.lock", "bun.lockb",
 		".npmrc", ".yarnrc", ".yarnrc.yml", "pnpm-workspace.yaml", ".pnpmfile.cjs", "bunfig.toml", "patches",
 		".yarn/releases", ".yarn/plugins", ".yarn/patches"}
 	to.Install = append(to.Install, v.copyFirst("package.json", manifests...)...)
-	// The app's own scripts need its sources, so they run afterward. Hooks for Git do not run at all.
+	// The app's own scripts need its sources, so they run afterward.
 	var own []string
 	for _, script := range []string{"preinstall", "install", "postinstall", "prepare"} {
-		text := v.src.npm.Scripts.byName[script]
-		if text != "" {
+		if v.src.npm.Scripts.byName[script] != "" {
 			own = append(own, "scripts."+script)
 		}
-		if text != "" && script != "preinstall" && !regexp.MustCompile(`husky|lefthook|git[- ]hooks|git config`).MatchString(text) {
-			to.Steps = append(to.Steps, run(manager.program+" run "+script))
-		}
+	}
+	for _, script := range v.src.npm.installScripts() {
+		to.Steps = append(to.Steps, run(manager.program+" run "+script))
 	}
 	if len(own) > 0 {
 		manager.install = "npm pkg delete " + strings.Join(own, " ") + " && " + manager.install
 	}
-	to.Install = append(to.Install, run(manager.install))
+	to.Install = append(to.Install, run(mounts+manager.install))
+}
+
+// installScripts returns the scripts that follow an installation, without those that only serve developers.
+func (m manifest) installScripts() []string {
+	forDevelopers := regexp.MustCompile(`husky|lefthook|git[- ]hooks|git config|sherif|manypkg|syncpack`)
+	return slices.DeleteFunc([]string{"install", "postinstall", "prepare"}, func(script string) bool {
+		return m.Scripts.byName[script] == "" || forDevelopers.MatchString(m.commands(script))
+	})
+}
+
+// tokenMounts returns the beginning of a RUN instruction that has the variables with which private packages are installed.
+func (v *server) tokenMounts(to *stageSteps) string {
+	root := v.src.root()
+	names := root.values(`\$\{?([A-Z][A-Z0-9_]{0,60})\}?(?:["'\s]|$)`, ".npmrc", ".yarnrc", ".yarnrc.yml", "bunfig.toml")
+	slices.Sort(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "HOME" || name == "PWD" })
+	if len(names) == 0 {
+		return ""
+	}
+	if v.OwnDockerfile != "" {
+		v.warn(`the packages are installed with %s, and "waypoint config set" does not reach builds: `+
+			`use "secrets" in the build block`, some(names))
+		return ""
+	}
+
+	for _, name := range names {
+		v.Inputs = append(v.Inputs, input{name, "with which the build installs private packages"})
+		v.BuildSecrets[name] = "var." + strings.ToLower(name)
+		to.Tools = append(to.Tools, "ENV "+name+`=""`) // Yarn runs no script while its settings name an unset variable.
+	}
+	return exportSecrets(names, nil) + " && "
 }
 
 // addNode adds Node.js and the app's packages to a stage of another language.

@@ -9,6 +9,12 @@ import (
 	"waypoint/runner/projectfile"
 )
 
+const backingProcessWarning = "the process %s of the Procfile is left out, because the app's image lacks its program: " +
+	`for a database, see "waypoint help databases"`
+
+var backingProgram = regexp.MustCompile(
+	`^(\w+=\S* +)*(exec +)?(\S*/)?((redis|valkey)-server|postgres|pg_ctl|mysqld(_safe)?|mongod|memcached|elasticsearch|mail(hog|pit|catcher))(\s|$)`)
+
 // withProcfile returns the sources with the commands of their Procfile, if they have one.
 func (s sources) withProcfile() (sources, error) {
 	if !s.has("Procfile") {
@@ -24,8 +30,16 @@ func (s sources) withProcfile() (sources, error) {
 // workers returns the names of the processes that keep running beside the web server. By Heroku's conventions, the
 // others run once.
 func (s sources) workers() []string {
-	isOther := func(name string) bool { return slices.Contains([]string{"web", "release", "console", "rake"}, name) }
+	isOther := func(name string) bool {
+		return slices.Contains([]string{"web", "release", "console", "rake"}, name) || slices.Contains(s.backingProcesses(), name)
+	}
 	return slices.DeleteFunc(slices.Clone(s.processNames), isOther)
+}
+
+// backingProcesses returns the names of the processes that start a service for development, which the app's image lacks.
+func (s sources) backingProcesses() []string {
+	isOwn := func(name string) bool { return name == "web" || !backingProgram.MatchString(s.processes[name]) }
+	return slices.DeleteFunc(slices.Clone(s.processNames), isOwn)
 }
 
 // followProcfile gives the server the commands of the Procfile for its workers and its releases.
@@ -36,6 +50,13 @@ func (v *server) followProcfile() {
 			line = `RQ_REDIS_URL="$REDIS_URL" ` + line
 		}
 		v.Workers = append(v.Workers, worker{v.unusedName(name), shell(line)})
+	}
+	for _, name := range v.src.backingProcesses() {
+		if strings.Contains(v.src.processes[name], "redis-server") {
+			v.addDatabase(redis, "REDIS_URL")
+		} else {
+			v.warn(backingProcessWarning, name)
+		}
 	}
 	if line := v.src.processes["release"]; line != "" {
 		v.Migration = shell(line)

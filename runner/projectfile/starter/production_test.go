@@ -20,17 +20,22 @@ func wantProposals(t *testing.T, cases map[string]proposal) {
 		t.Run(name, func(t *testing.T) {
 			project, _, err := propose(t, c.files)
 			must.NoError(t, err)
-			all := project.Text + project.About + strings.Join(project.Warnings, "\n")
-			for _, file := range project.Files {
-				all += file.Text
-			}
-			for _, want := range c.want {
-				text, isUnwanted := strings.CutPrefix(want, "!")
-				if strings.Contains(all, text) == isUnwanted {
-					t.Errorf("want %q in\n%s", want, all)
-				}
-			}
+			wantTexts(t, project, c.want...)
 		})
+	}
+}
+
+func wantTexts(t *testing.T, project *Project, texts ...string) {
+	t.Helper()
+	all := project.Text + project.About + strings.Join(project.Warnings, "\n")
+	for _, file := range project.Files {
+		all += "\n== " + file.Name + "\n" + file.Text
+	}
+	for _, want := range texts {
+		text, isUnwanted := strings.CutPrefix(want, "!")
+		if strings.Contains(all, text) == isUnwanted {
+			t.Errorf("want %q in\n%s", want, all)
+		}
 	}
 }
 
@@ -204,7 +209,7 @@ func TestLinksDoNotLeadOutOfTheSources(t *testing.T) {
 	must.NoError(t, os.WriteFile(outside, []byte("PRIVATE_NAME=1"), 0o600))
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte(nodeStart), 0o600))
 	must.NoError(t, os.Symlink(outside, filepath.Join(dir, exampleEnv)))
-	project, err := For(dir, "shop")
+	project, err := For(dir, dir, "shop")
 	must.NoError(t, err)
 	if len(project.Warnings) > 0 {
 		t.Errorf("it warns: %q", project.Warnings)

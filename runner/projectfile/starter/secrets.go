@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -15,9 +16,9 @@ func (v *server) generateKey(name string) {
 
 // checkSecrets says which files with secrets the app will miss, and which would get into its image.
 func (v *server) checkSecrets() {
-	patterns := v.src.text(".dockerignore")
+	patterns := v.src.root().text(".dockerignore")
 	for _, file := range v.files {
-		if file.Name == ".dockerignore" {
+		if strings.HasSuffix(file.Name, ".dockerignore") {
 			patterns = file.Text
 		}
 	}
@@ -25,7 +26,7 @@ func (v *server) checkSecrets() {
 	for _, file := range v.src.glob(".env", ".env.local", ".env.production*", "config/master.key", "config/credentials/production.key") {
 		switch {
 		case slices.Contains(v.committed, file):
-		case rules.Match(file, false) != ignore.Ignored:
+		case rules.Match(path.Join(v.Place.Dir, file), false) != ignore.Ignored:
 			v.warn("%s can get into the image with its secrets: add it to .dockerignore", file)
 		case strings.HasSuffix(file, ".key"):
 			v.warn(`%s stays out of the image: if the app reads its credentials, set RAILS_MASTER_KEY with "waypoint config set"`, file)
@@ -36,7 +37,7 @@ func (v *server) checkSecrets() {
 			v.warn(`%s stays out of the image: set its variables with "waypoint config set"`, file)
 		}
 	}
-	if v.src.mentions(`_auth\w*\s*=\s*[^$\s]`, ".npmrc") {
+	if v.src.root().mentions(`_auth\w*\s*=\s*[^$\s]`, ".npmrc") {
 		v.warn(`.npmrc has a token, which can get into the image: pass it with "secrets" in the build block instead`)
 	}
 }

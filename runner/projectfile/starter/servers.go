@@ -3,10 +3,9 @@ package starter
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
-
-	"github.com/hashicorp/hcl/v2/hclwrite"
 
 	"waypoint/errs"
 )
@@ -106,6 +105,7 @@ type server struct {
 	Name          string
 	OwnDockerfile string // the name of the user's Dockerfile, or empty
 	Port          string // a fixed port, or empty
+	Place         place
 	Migration     []string
 	Volumes       []string
 	variables
@@ -113,8 +113,17 @@ type server struct {
 	image
 	storage
 
+	about    string // ends the sentence "Wrote PATH ..."
 	files    []File
 	warnings []string
+}
+
+// place says from where an app of a monorepo is built. It is empty for other apps.
+type place struct {
+	Dir string // of the app below the root
+	// Dockerfile, Context and Watch are relative to the project file.
+	Dockerfile, Context string
+	Watch               []string
 }
 
 func (v *server) warn(format string, args ...any) {
@@ -123,39 +132,50 @@ func (v *server) warn(format string, args ...any) {
 
 // fromServer proposes a project for a finding that has a plan.
 func (s sources) fromServer(found finding, ownDockerfile string) (*Project, error) {
-	v := &server{src: s, mark: found.file, Name: s.name, OwnDockerfile: ownDockerfile}
-	v.Env = map[string]string{}
-	v.User = "app"
-	if err := found.plan(v); err != nil && ownDockerfile == "" {
+	v := &server{src: s, Name: s.name, OwnDockerfile: ownDockerfile}
+	if err := v.plan(found); err != nil {
 		return nil, err
 	}
-	v.followProcfile()
-	about := fmt.Sprintf("with a %s app, as %s shows.", found.name, found.file)
-	if found.dockerfile == siteTemplate {
-		about = `with a static site. It publishes what the script "build" writes to ` + v.Public + "/."
+	return projectOf(s.name, v)
+}
+
+// plan fills in all but the names of the app and of its files.
+func (v *server) plan(found finding) error {
+	v.mark = found.file
+	v.Env = map[string]string{}
+	v.BuildSecrets = map[string]string{}
+	v.User = "app"
+	if err := found.plan(v); err != nil && v.OwnDockerfile == "" {
+		return err
 	}
-	about = strings.Replace(about, "with a A", "with an A", 1)
-	if ownDockerfile != "" {
-		about += " It is built from the " + ownDockerfile + "."
+	v.followProcfile()
+
+	v.about = fmt.Sprintf("with a %s app, as %s shows.", found.name, path.Join(v.Place.Dir, found.file))
+	if found.dockerfile == siteTemplate {
+		v.about = `with a static site. It publishes what the script "build" writes to ` + v.Public + "/."
+	}
+	v.about = strings.Replace(v.about, "with a A", "with an A", 1)
+	if v.OwnDockerfile != "" {
+		v.about += " It is built from the " + v.OwnDockerfile + "."
 		v.mountInOwnImage()
 	} else {
 		v.mountInNewImage()
 		if err := v.addDockerfile(found.dockerfile); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if found.dockerfile != siteTemplate { // Its sources stay in the stage that builds it.
 		v.checkSecrets()
 	}
+
 	if len(v.Migration) > 0 {
-		about += fmt.Sprintf(" Before each release, it runs %q.", commandLine(v.Migration))
+		v.about += fmt.Sprintf(" Before each release, it runs %q.", commandLine(v.Migration))
 	}
-	about += v.describe()
+	v.about += v.describe()
 	if len(v.Mounts) > 0 {
-		about += " Only its files in " + strings.Join(v.Mounts, " and ") + " outlive a deployment."
+		v.about += " Only its files in " + strings.Join(v.Mounts, " and ") + " outlive a deployment."
 	}
-	text, err := render("server.hcl", v)
-	return &Project{Text: string(hclwrite.Format([]byte(text))), About: about, Files: v.files, Warnings: v.warnings}, err
+	return nil
 }
 
 func (v *server) addDockerfile(kind string) error {
@@ -167,15 +187,23 @@ func (v *server) addDockerfile(kind string) error {
 	if kind == siteTemplate {
 		ignore, purpose = "site.dockerignore", "to build and serve the site."
 	}
-	if err := v.addFile(".dockerignore", ignore, v, "to keep secrets and data out of the image."); err != nil {
-		return err
+
+	dockerfile, ignoreFile := "Dockerfile", ".dockerignore"
+	if v.src.member != nil { // Apps have one context, and BuildKit prefers the patterns beside a Dockerfile to those there.
+		dockerfile, ignoreFile = v.Place.Dockerfile, v.Place.Dockerfile+".dockerignore"
 	}
-	return v.addFile("Dockerfile", kind+".Dockerfile", v, purpose)
+	if !v.src.root().has(".dockerignore") {
+		if err := v.addFile(ignoreFile, ignore, v, "to keep secrets and data out of the image."); err != nil {
+			return err
+		}
+	}
+	return v.addFile(dockerfile, kind+".Dockerfile", v, purpose)
 }
 
 // addFile proposes a file, unless the user has one with that name.
 func (v *server) addFile(name, template string, data any, about string) error {
-	if v.src.has(name) {
+	isBesideRoot := v.src.member != nil && v.Place.Context == ""
+	if (isBesideRoot && v.src.root().has(name)) || (!isBesideRoot && v.src.has(name)) {
 		return nil
 	}
 	text, err := render(template, data)

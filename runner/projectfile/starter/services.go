@@ -17,6 +17,14 @@ type services struct {
 	Workers   []worker
 	Scheduler []string // the command that runs each minute, if any
 	Databases []database
+
+	siblings *siblings // nil unless the project may have several servers
+}
+
+// siblings is what all servers of a project have so far.
+type siblings struct {
+	names     []string // of apps and databases
+	databases []database
 }
 
 // worker is a further app with the same image, variables and volumes.
@@ -46,9 +54,17 @@ func (v *server) addDatabase(engine, variable string) string {
 	if at := slices.IndexFunc(v.Databases, func(d database) bool { return d.Engine == engine }); at >= 0 {
 		return v.Databases[at].Name
 	}
-	name := v.unusedName(cmp.Or(map[string]string{postgres: "db"}[engine], engine))
-	v.Databases = append(v.Databases, database{Name: name, Engine: engine, Variable: variable})
-	return name
+
+	// Apps that read the same variable share the database.
+	shared := cmp.Or(v.siblings, &siblings{})
+	at := slices.IndexFunc(shared.databases, func(d database) bool { return d.Variable == variable })
+	if at < 0 {
+		at = len(shared.databases)
+		name := v.unusedName(cmp.Or(map[string]string{postgres: "db"}[engine], engine))
+		shared.databases = append(shared.databases, database{Name: name, Engine: engine, Variable: variable})
+	}
+	v.Databases = append(v.Databases, shared.databases[at])
+	return shared.databases[at].Name
 }
 
 // unusedName returns a name that no app or database of the project has yet.
@@ -60,9 +76,16 @@ func (v *server) unusedName(wanted string) string {
 	for _, d := range v.Databases {
 		taken = append(taken, d.Name)
 	}
+	if v.siblings != nil {
+		taken = v.siblings.names
+	}
+
 	name := wanted
 	for n := 2; slices.Contains(taken, name); n++ {
 		name = fmt.Sprintf("%.60s-%d", wanted, n)
+	}
+	if v.siblings != nil {
+		v.siblings.names = append(v.siblings.names, name)
 	}
 	return name
 }

@@ -91,8 +91,26 @@ func planSite(v *server) error {
 	v.User = "node"
 	v.Version = v.src.nodeVersion()
 	v.Public = v.src.siteOutput()
+	v.Fallback = v.src.fallbackPage()
 	v.installPackages(&v.stageSteps)
 	v.findBuildArguments()
-	v.addBuild(v.src.packageManager().program + " run build")
+	v.addBuild(append(v.usedBuilds(), v.src.packageManager().program+" run build")...)
 	return nil
+}
+
+// fallbackPage returns the page that a single-page app has for all its routes, or "" if the build writes one for each.
+func (s sources) fallbackPage() string {
+	generators := regexp.MustCompile(`(docusaurus|astro|gatsby) build|eleventy|nux[ti] generate`)
+	switch {
+	case s.svelteAdapter() == "static":
+		if page := s.value(`fallback: *["']([\w-]+\.html)["']`, s.svelteConfigs()...); page != "404.html" {
+			return page
+		}
+		return ""
+	case s.mentions(`\bssr: *false`, s.glob("nuxt.config.*")...):
+		return "200.html"
+	case s.exportsNext() || generators.MatchString(s.npm.commands("build")):
+		return ""
+	}
+	return "index.html"
 }

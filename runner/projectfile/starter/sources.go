@@ -25,6 +25,8 @@ const (
 var (
 	// plainPath matches a relative path that needs no quoting in a shell, a Dockerfile or a project file.
 	plainPath = regexp.MustCompile(`^\w[\w.-]*(/\w[\w.-]*)*$`)
+	// plainName matches the name of a package that needs no more than single quotes.
+	plainName = regexp.MustCompile(`^(@[\w.-]+/)?\w[\w.-]*$`)
 	// unlisted matches the names of what does not belong to the running app's own code or data.
 	unlisted     = regexp.MustCompile(`^(\..*|node_modules|vendor|v?env|__pycache__|tmp|tests?|testdata|test_.*|.*_test\.go|.*\.(test|spec)\.\w+|(vitest|jest)\..*)$`)
 	settingsName = regexp.MustCompile(`^(config/)?(config|settings|default|production|app)\.(ya?ml|toml|json|ini)$`)
@@ -38,6 +40,8 @@ type sources struct {
 	files []string // with slashes, those nearest to the top first
 	dirs  []string // likewise
 	npm   manifest
+	// member is nil unless the app is a package of a monorepo.
+	member *member
 	// processes has the commands of the Procfile, and processNames has their names in its order.
 	processes    map[string]string
 	processNames []string
@@ -64,6 +68,14 @@ func listSources(dir, name string) sources {
 	return s
 }
 
+// root returns the sources that have the lock file, and are the context of the build.
+func (s sources) root() sources {
+	if s.member != nil {
+		return s.member.root
+	}
+	return s
+}
+
 // has reports whether any of the files exists.
 func (s sources) has(files ...string) bool {
 	return slices.ContainsFunc(files, func(file string) bool { return s.is(file, fs.FileMode.IsRegular) })
@@ -73,7 +85,7 @@ func (s sources) has(files ...string) bool {
 // reads the repositories of strangers.
 func (s sources) is(name string, hasType func(fs.FileMode) bool) bool {
 	full, _ := filepath.Abs(filepath.Join(s.dir, name))
-	dir, _ := filepath.Abs(s.dir)
+	dir, _ := filepath.Abs(s.root().dir)
 	info, err := os.Stat(full)
 	return err == nil && hasType(info.Mode()) && within.Dir(dir, full)
 }

@@ -37,11 +37,15 @@ type File struct {
 	About string // ends the sentence "Wrote PATH ..."
 }
 
-// For proposes a project with the given name, which must be valid. Without any sources, it proposes an example app.
+// For proposes a project with the given name, which must be valid. Without any sources, it proposes an example app. It looks
+// for the root of a monorepo no higher than top. Both paths are absolute.
 // The error has the kind errs.Invalid if a Procfile or package.json has a mistake, or if nothing says how to build the
 // sources.
-func For(dir, name string) (*Project, error) {
-	project, err := listSources(dir, name).propose()
+func For(top, dir, name string) (*Project, error) {
+	project, err := proposeInMonorepo(top, dir, name)
+	if project == nil && err == nil {
+		project, err = listSources(dir, name).propose()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +146,9 @@ type app struct {
 func (s sources) withBuildpacks(about string, apps ...app) (*Project, error) {
 	text, err := render("buildpacks.hcl", map[string]any{"Name": s.name, "Apps": apps})
 	project := &Project{Text: text, About: about, Warnings: s.storageWarnings()}
+	for _, name := range s.backingProcesses() {
+		project.Warnings = append(project.Warnings, fmt.Sprintf(backingProcessWarning, name))
+	}
 	if s.has("package.json") && !s.has(npmLock, yarnLock, pnpmLock) {
 		project.Warnings = append(project.Warnings,
 			`the buildpacks install no dependencies without a lock file of npm, Yarn or pnpm: run "npm install" first`)

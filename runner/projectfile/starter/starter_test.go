@@ -17,16 +17,22 @@ type files map[string]string
 // propose returns the proposal for some files, and the apps of its project file.
 func propose(t *testing.T, sources files) (*Project, []string, error) {
 	t.Helper()
+	return proposeIn(t, ".", sources)
+}
+
+// proposeIn is like propose, for a directory among the files.
+func proposeIn(t *testing.T, below string, sources files) (*Project, []string, error) {
+	t.Helper()
 	dir := t.TempDir()
 	for name, text := range sources {
 		must.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	project, err := For(dir, "shop")
+	project, err := For(dir, filepath.Join(dir, below), "shop")
 	if err != nil {
 		return nil, nil, err
 	}
-	path := filepath.Join(dir, projectfile.FileName)
+	path := filepath.Join(dir, below, projectfile.FileName)
 	must.NoError(t, os.WriteFile(path, []byte(project.Text), 0o600))
 	outline, err := projectfile.LoadOutline(path, "")
 	must.NoError(t, err)

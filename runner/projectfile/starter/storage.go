@@ -150,7 +150,7 @@ func (v *server) plainPaths(paths []string) (plain []string) {
 }
 
 func (v *server) mountInNewImage() {
-	v.mountDirectories(appDir)
+	v.mountDirectories(path.Join(appDir, v.Place.Dir))
 	if !v.usesDataDir {
 		return
 	}
@@ -194,8 +194,16 @@ func (v *server) mountDirectories(root string) {
 	}
 }
 
+// volumePrefix keeps the volumes of a project's servers apart.
+func (v *server) volumePrefix() string {
+	if v.siblings == nil {
+		return ""
+	}
+	return v.Name + "-"
+}
+
 func (v *server) mount(volume, target string) {
-	v.Volumes = append(v.Volumes, volume+":"+target)
+	v.Volumes = append(v.Volumes, v.volumePrefix()+volume+":"+target)
 	v.Mounts = append(v.Mounts, target)
 }
 
@@ -209,8 +217,11 @@ func (v *server) warnOfLocalData(local, target string) {
 		if file != local {
 			source += "/."
 		}
+		if v.siblings != nil { // The user is in the root.
+			source = v.Place.Dir + "/" + source
+		}
 		v.warn(`the data in %s does not go along. To bring it, run "waypoint volume cp %s %s" after the first `+
-			`"waypoint up" (see "waypoint help builds")`, local, source, target)
+			`"waypoint up" (see "waypoint help builds")`, local, source, v.volumePrefix()+target)
 		return fs.SkipAll
 	})
 }

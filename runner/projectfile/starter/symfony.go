@@ -29,7 +29,7 @@ func planSymfony(v *server) error {
 	v.findUploads()
 	v.generateKey("APP_SECRET")
 	v.Env["APP_ENV"] = `"prod"`
-	v.Env["DEFAULT_URI"] = "var.url"
+	v.Env["DEFAULT_URI"] = ownURL
 	v.planDoctrine()
 	var transports []string
 	if v.src.mentions(`(?m)^ +async:`, "config/packages/messenger.yaml") {
