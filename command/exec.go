@@ -137,7 +137,7 @@ func runCommand() *cli.Command {
 database between "waypoint deploy" and "waypoint release". The exit code is the task's.
 
 If the app has crashed, the task gets a container with the version's variables and volumes. The app does not start
-until the task exits.
+until the task exits. After a first deployment that has failed, the task runs in that version.
 
 To run a command in the version that currently gets traffic, use "waypoint exec".`,
 		Examples: `waypoint run -- rake db:migrate
@@ -151,15 +151,17 @@ To run a command in the version that currently gets traffic, use "waypoint exec"
 	}
 }
 
-// newestDeployment returns the ID of the newest deployment that succeeded.
+// newestDeployment returns the ID of the newest deployment that succeeded, or else of one that was kept after its failure.
 func newestDeployment(ctx context.Context, api deploymentpb.DeploymentServiceClient, ref *apppb.Ref) (string, error) {
 	reply, err := api.ListDeployments(ctx, &deploymentpb.ListDeploymentsRequest{App: ref})
 	if err != nil {
 		return "", fmt.Errorf("find the newest deployment: %w", err)
 	}
-	for _, d := range reply.GetDeployments() {
-		if d.GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED {
-			return d.GetId(), nil
+	for _, status := range []deploymentpb.Status{deploymentpb.Status_STATUS_SUCCEEDED, deploymentpb.Status_STATUS_FAILED} {
+		for _, d := range reply.GetDeployments() {
+			if d.GetStatus() == status {
+				return d.GetId(), nil
+			}
 		}
 	}
 	return "", errs.New(errs.NotFound, `%s has no deployment in workspace %s; create one with "waypoint deploy"`,

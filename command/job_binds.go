@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ import (
 
 // sentMounts says what the apps of a project need of the directory that is sent to a runner.
 type sentMounts struct {
+	root        string        // the directory that is sent
+	path        string        // of the project's directory below root, with slashes; empty if they are the same
 	needed      []string      // the absolute paths of files that are sent even if they are ignored
 	files       []string      // the single files that apps mount, relative to the directory
 	directories []plugin.Data // the directories that become volumes
@@ -29,8 +32,16 @@ func sentMountsOf(project *projectfile.Project) (sentMounts, error) {
 	}
 	durability := runner.DurabilityOf(project, plugins)
 	mounts := sentMounts{needed: project.Needs, directories: runner.WrittenDirectories(durability)}
+	mounts.root = runner.SentFolder(project)
+	if below, err := filepath.Rel(mounts.root, project.Dir); err == nil && below != "." {
+		mounts.path = filepath.ToSlash(below)
+		mounts.needed = append(slices.Clone(mounts.needed), project.Path)
+	}
+
 	for _, lasting := range durability {
-		mounts.files = append(mounts.files, lasting.FilePaths...)
+		for _, file := range lasting.FilePaths {
+			mounts.files = append(mounts.files, path.Join(mounts.path, file))
+		}
 		for _, file := range lasting.Files {
 			// One file of an ignored directory would make its volume look filled.
 			if !slices.ContainsFunc(mounts.directories, func(d plugin.Data) bool { return d.Contains(file.Source) }) {

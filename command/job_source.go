@@ -72,7 +72,7 @@ func (opts *jobFlags) chooseSource(ctx context.Context, cc cli.Conn, sel *cli.Se
 func (opts *jobFlags) sendFolder(
 	ctx context.Context, env *cli.Env, cc cli.Conn, sel *cli.Selection, spec *jobpb.Spec,
 ) error {
-	from, err := folder.Read(ctx, sel.File.Dir, opts.mounts.needed...)
+	from, err := folder.Read(ctx, cmp.Or(opts.mounts.root, sel.File.Dir), opts.mounts.needed...)
 	if errs.Is(err, errs.Exhausted) {
 		return opts.mounts.explainTooLarge(err, sel.File.Dir, spec)
 	}
@@ -88,6 +88,7 @@ func (opts *jobFlags) sendFolder(
 			output.Escape(strings.Join(from.Needed, ", ")))
 	}
 	spec.Source = runner.FindSource(ctx, sel.File.Dir)
+	spec.UploadPath = opts.mounts.path
 	send := upload.Folder{Files: from.Files, Open: from.Open}
 	if !opts.conn.JSON {
 		send.Sending = func(files int, bytes int64) {
@@ -117,9 +118,9 @@ func (opts *jobFlags) sendFolder(
 
 // checkSendable returns an error if the directory of an app, or a file that the project needs, is outside of the
 // folder that is sent.
-func checkSendable(project *projectfile.Project) error {
+func checkSendable(project *projectfile.Project, sent string) error {
 	inFolder := func(path string) bool {
-		relative, err := filepath.Rel(project.Dir, path)
+		relative, err := filepath.Rel(sent, path)
 		return err == nil && filepath.IsLocal(relative)
 	}
 	for _, app := range project.Apps {

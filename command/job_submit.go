@@ -179,7 +179,7 @@ func (opts *jobFlags) checkFile(
 	if err != nil {
 		return nil, err
 	}
-	return missing, checkSendable(project)
+	return missing, checkSendable(project, opts.mounts.root)
 }
 
 // submit registers the project, starts a local runner unless the job is remote,

@@ -101,6 +101,9 @@ func showProject(w io.Writer, env *cli.Env, p *projectpb.Project, predecessor *p
 	}
 	if s := p.GetSource(); s != nil {
 		fields.Add("Git", formatRepository(s))
+		if len(s.GetWatch()) > 0 {
+			fields.Add("Also watches", strings.Join(s.GetWatch(), ", "))
+		}
 		fields.Add("Branches", formatBranches(s))
 		fields.Add("Polled", formatPoll(s))
 		if s.GetProblem() != "" {

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,7 +35,7 @@ type sourceFlags struct {
 	autoInit                     bool
 	username, password           string
 	key, passphrase              string
-	hostKeys                     []string
+	hostKeys, watch              []string
 	webhook                      string
 	host                         *hostFlags
 }
@@ -63,7 +64,9 @@ func newSourceFlags(f *cli.Flags) *sourceFlags {
 	f.Duration(&s.poll, "poll", 0,
 		"deploy new commits, and look for them after each `interval`, like 1m; 0: do not look")
 	f.Bool(&s.submodules, "submodules", "get the submodules too")
-	f.Bool(&s.onlyPath, "only-path", "do not deploy commits that change nothing in -path")
+	f.Bool(&s.onlyPath, "only-path", "do not deploy commits that change nothing in -path, or in the workspace packages that it uses")
+	f.List(&s.watch, "watch", complete.PredictAnything,
+		"with -only-path, also deploy commits that change this `path` of the repository; may be repeated; \"\": none")
 	f.Bool(&s.autoInit, "auto-init",
 		`from now on, need no waypoint.hcl: add what "waypoint init" would write, and give Compose files the project's name`)
 	f.String(&s.username, "git-username", "", complete.PredictAnything, "`user` for HTTPS")
@@ -184,6 +187,7 @@ func (s *sourceFlags) fromFlags(env *cli.Env, source *gitpb.Source) (err error) 
 		"path":         func() { source.Path = s.path },
 		"submodules":   func() { source.Submodules = s.submodules },
 		"only-path":    func() { source.OnlyPath = s.onlyPath },
+		"watch":        func() { source.Watch = slices.DeleteFunc(s.watch, func(path string) bool { return path == "" }) },
 		"auto-init":    func() { source.AutoInit = s.autoInit },
 		"git-username": func() { source.Username = s.username },
 		"ssh-host-key": func() { source.HostKeys = s.hostKeys },

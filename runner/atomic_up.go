@@ -101,7 +101,8 @@ func upAtomically(ctx context.Context, p *pipeline, apps []*projectfile.App, orp
 		return withWayBack(p, func() error { return deploy(ctx) })
 	}
 	isUnchanged := func(app *projectfile.App) bool {
-		return p.prepared[app.Name] != nil && p.prepared[app.Name].same != nil
+		isSame := p.prepared[app.Name] != nil && p.prepared[app.Name].same != nil
+		return isSame || p.untouched[app.Name] != nil
 	}
 	return atomically(ctx, p.operation, atomicChange{run: deploy, unchanged: stopModes(p, isUnchanged)})
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
@@ -12,6 +13,8 @@ import (
 	"waypoint/internal/git/remote"
 	"waypoint/internal/statedir"
 	"waypoint/runner/plugin"
+	"waypoint/runner/projectfile/monorepo"
+	"waypoint/runner/pushed"
 )
 
 // openCheckout checks out the commit that the job is to be built from.
@@ -63,12 +66,15 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		Ref:         source.GetRef(),
 		Path:        source.GetPath(),
 		Submodules:  s.attempt.assign.GetGit().GetSubmodules(),
+		Also:        s.attempt.assign.GetGit().GetWatch(),
+		NeedsAll:    func(root string) bool { return isInMonorepo(root, source.GetPath()) },
 		NoOwnLogins: plugin.CheckLogins(ctx),
 		Output:      s.Log,
 	}
 	queuedByPolling := s.attempt.job.GetCreatedBy() == ""
 	// A preview may serve a commit although its last job did not get to all apps, or to "prepare".
-	if queuedByPolling && s.Registration.GetPreview() == nil {
+	mayBeSkipped := queuedByPolling && s.Registration.GetPreview() == nil
+	if mayBeSkipped {
 		serving, err := s.servingCommit(ctx, source.GetUrl())
 		if err != nil {
 			return "", err
@@ -76,9 +82,6 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		if serving == request.Commit {
 			f.unchanged = true
 			return shortCommit(serving) + " serves already", nil
-		}
-		if s.attempt.assign.GetGit().GetOnlyPath() {
-			request.Previous = serving
 		}
 	}
 	cacheDir, err := stateDir("git")
@@ -94,11 +97,20 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		return "", err
 	}
 	f.path = f.checkout.Folder
-	f.unchanged = f.checkout.Unchanged
-	message := shortCommit(request.Commit)
-	if f.unchanged {
-		return fmt.Sprintf("%s changes nothing in %s", message, source.GetPath()), nil
+	if mayBeSkipped {
+		f.pushed = &pushed.Commit{Source: source, Root: f.temp.Path, Checkout: f.checkout, Deployments: s.deployments}
 	}
+
+	message := shortCommit(request.Commit)
+	f.unchanged, err = isProjectUntouched(ctx, s.operation, f)
+	if err != nil || f.unchanged {
+		return fmt.Sprintf("%s changes nothing in %s", message, source.GetPath()), err
+	}
+	if empty := f.checkout.EmptySubmodules; len(empty) > 0 {
+		s.Printf("Warning: submodules stay empty, such as %q. To fetch them, run \"waypoint project apply %s -submodules\".\n",
+			empty[0], s.Spec.GetProject())
+	}
+
 	describeCommit(ctx, f.temp.Path, source)
 	if request.Ref != "" {
 		message = request.Ref + " at " + message
@@ -107,6 +119,12 @@ func (s fetchStage) fetch(ctx context.Context, f *projectFolder) (string, error)
 		message += ", tag " + tag
 	}
 	return message, nil
+}
+
+// isInMonorepo reports whether a folder of a checkout is a package that is built from the root of its monorepo.
+func isInMonorepo(root, folder string) bool {
+	repo, member := monorepo.Find(root, filepath.Join(root, folder))
+	return repo != nil && member != "."
 }
 
 func credentialsOf(s *gitpb.Source) remote.Credentials {

@@ -1,6 +1,7 @@
 package runner_test
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -91,14 +92,7 @@ func TestPolledCommitThatChangesNothingIsNotDeployed(t *testing.T) {
 	b := newFixture(t, 15*time.Second, 1)
 	repo, url := b.repository(true)
 	b.start(nil)
-	deploy := func(commit string) (stages int) {
-		t.Helper()
-		id := ids.New()
-		b.Lead(&commandpb.Command_SourceReport{SourceReport: &commandpb.SourceReport{Report: &gitpb.Report{Project: "shop", Url: url, Moves: []*gitpb.Move{
-			{Branch: &gitpb.Branch{Workspace: "default", Ref: "main", Commit: commit}, JobId: id},
-		}}}})
-		return len(b.ended(id, jobpb.State_STATE_SUCCEEDED).GetStages())
-	}
+	deploy := func(commit string) (stages int) { return len(b.push(url, commit).GetStages()) }
 	if n := deploy(repo.Commit(map[string]string{"web/waypoint.hcl": repositoryApp, "web/text": "1"})); n < 3 {
 		t.Errorf("the first commit has %d stages", n)
 	}
@@ -108,4 +102,76 @@ func TestPolledCommitThatChangesNothingIsNotDeployed(t *testing.T) {
 	if n := deploy(repo.Commit(map[string]string{"web/text": "2"})); n < 3 {
 		t.Errorf("a commit in the path has %d stages", n)
 	}
+}
+
+// push reports a commit as polling does, and waits for its job.
+func (b *fixture) push(url, commit string) *jobpb.Job {
+	b.Helper()
+	id := ids.New()
+	b.Lead(&commandpb.Command_SourceReport{SourceReport: &commandpb.SourceReport{Report: &gitpb.Report{Project: "shop", Url: url, Moves: []*gitpb.Move{
+		{Branch: &gitpb.Branch{Workspace: "default", Ref: "main", Commit: commit}, JobId: id},
+	}}}})
+	return b.ended(id, jobpb.State_STATE_SUCCEEDED)
+}
+
+// wantReleases pushes a change of one file, and checks which apps its job releases.
+func (b *fixture) wantReleases(repo *gittest.Repository, url, file, want string) {
+	b.Helper()
+	var released []string
+	for _, stage := range b.push(url, repo.Commit(map[string]string{file: ids.New()})).GetStages() {
+		if stage.GetName() == "release" {
+			released = append(released, stage.GetApp())
+		}
+	}
+	if got := strings.Join(released, " "); got != want {
+		b.Errorf("a commit to %s has released %q, want %q", file, got, want)
+	}
+}
+
+func (b *fixture) rollBackWeb() {
+	b.Helper()
+	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_ROLLBACK, Project: "shop", App: "web", Workspace: "default"}
+	b.ended(b.submit(spec), jobpb.State_STATE_SUCCEEDED)
+}
+
+func TestAPushReplacesOnlyTheAppsThatItConcerns(t *testing.T) {
+	b := newFixture(t, 15*time.Second, 1)
+	repo, url := b.repository(false)
+	files := map[string]string{
+		"web/waypoint.hcl":              `project = "shop"`,
+		"web/package.json":              `{"workspaces": ["apps/*", "packages/*"]}`,
+		"web/packages/ui/package.json":  `{"name": "ui", "dependencies": {"css": "*"}}`,
+		"web/packages/css/package.json": `{"name": "css"}`,
+	}
+	for _, app := range []struct{ name, uses string }{{"web", "ui"}, {"admin", "css"}, {"api", "pg"}} {
+		files["web/apps/"+app.name+"/package.json"] = `{"dependencies": {"` + app.uses + `": "*"}}`
+		files["web/waypoint.hcl"] += fmt.Sprintf("\napp %q {\nwatch = [\"apps/%[1]s\"]\nbuild {\nuse \"noop\" {}\n}\ndeploy {\nuse \"noop\" {}\n}\n}", app.name)
+	}
+	repo.Commit(files)
+	b.start(nil)
+
+	b.wantReleases(repo, url, "README.md", "web admin api")
+	b.wantReleases(repo, url, "web/apps/api/main.js", "api")
+	b.wantReleases(repo, url, "web/packages/ui/a.js", "web")
+	b.wantReleases(repo, url, "web/packages/css/a.css", "web admin")
+	b.wantReleases(repo, url, "web/docs/a.md", "")
+	b.rollBackWeb()
+	b.wantReleases(repo, url, "web/apps/api/main.js", "api")
+	b.wantReleases(repo, url, "web/package-lock.json", "web admin api")
+}
+
+func TestOnlyPathFollowsTheWorkspaceAndKeepsARollback(t *testing.T) {
+	b := newFixture(t, 15*time.Second, 1)
+	repo, url := b.repository(true)
+	repo.Commit(map[string]string{
+		"package.json": `{"workspaces": ["*"]}`, "ui/package.json": `{"name": "ui"}`, "other/package.json": "{}",
+		"web/waypoint.hcl": repositoryApp, "web/package.json": `{"dependencies": {"ui": "*"}}`,
+	})
+	b.start(nil)
+
+	b.wantReleases(repo, url, "web/text", "web")
+	b.wantReleases(repo, url, "ui/a.js", "web")
+	b.rollBackWeb()
+	b.wantReleases(repo, url, "other/a.js", "")
+	b.wantReleases(repo, url, "web/text", "web")
 }

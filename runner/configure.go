@@ -3,9 +3,13 @@ package runner
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"waypoint/api/apppb"
 	"waypoint/api/configpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/errs"
 	"waypoint/runner/job"
 	"waypoint/runner/projectfile"
@@ -29,6 +33,36 @@ func (s *deployStage) configure(ctx context.Context, deployment string) error {
 		return fmt.Errorf("set the configuration of app %s: %w", s.app.Name, err)
 	}
 	return nil
+}
+
+// staticVariables returns as many of the names in an app's static environment as the cluster records.
+func staticVariables(p appPipeline) []string {
+	const maxNames, maxLength = 256, 256
+	names := slices.Sorted(maps.Keys(DurabilityOf(p.project, p.config.Plugins)[p.app.Name].Env))
+	names = slices.DeleteFunc(names, func(name string) bool { return len(name) > maxLength })
+	return names[:min(len(names), maxNames)]
+}
+
+// warnOfOverrides names the values of the project file that an app does not get. "config set" says so itself once the app
+// serves, but cannot know the file before that.
+func warnOfOverrides(ctx context.Context, s *deployStage, d *deploymentpb.Deployment) {
+	if len(s.app.Env)+len(d.GetStaticVariables()) == 0 || s.IsDisposable() || s.serving(ctx) != nil {
+		return
+	}
+	scope := &configpb.Scope{Project: s.project.Name, App: s.app.Name, Workspace: s.project.Workspace, Deployment: d.GetId()}
+	effective, _ := s.configs.ListNames(ctx, &configpb.GetRequest{Scope: scope, Effective: true}) // It is only a warning.
+
+	var names []string
+	for _, v := range effective.GetVariables() {
+		_, isInFile := s.app.Env[v.GetName()]
+		if v.GetScope().GetDeployment() == "" && (isInFile || slices.Contains(d.GetStaticVariables(), v.GetName())) {
+			names = append(names, v.GetName())
+		}
+	}
+	if len(names) > 0 {
+		s.Printf("Warning: \"waypoint config set\" has overridden what the project file gives %s: %s. "+
+			"To undo that, use \"waypoint config delete\".\n", s.app.Name, strings.Join(names, ", "))
+	}
 }
 
 // setPolicy says how all instances of the app take up a new configuration.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
@@ -20,10 +21,12 @@ import (
 // deployStage starts the instances of a new deployment and waits until they are ready.
 type deployStage struct {
 	appPipeline
-	replaced bool                     // the platform has stopped other deployments for the new one
-	hadRules bool                     // the cluster had rules for the app's URLs when the deployment began
-	ports    []*deploymentpb.PortSpec // of the new deployment
-	origin   *deploymentpb.Origin     // of the image in the last plan
+	replaced bool // the platform has stopped other deployments for the new one
+	hadRules bool // the cluster had rules for the app's URLs when the deployment began
+	// hasConnected says that the deployment has failed for an instance whose entrypoint has reached the cluster.
+	hasConnected bool
+	ports        []*deploymentpb.PortSpec // of the new deployment
+	origin       *deploymentpb.Origin     // of the image in the last plan
 }
 
 // run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
@@ -209,6 +212,8 @@ func (s *deployStage) deployArtifact(
 		Uses:        s.project.Uses(s.app),
 		SleepSpec:   sleepRecord(s.app, plan),
 		FileFormat:  s.project.Format(),
+
+		StaticVariables: staticVariables(s.appPipeline),
 	}
 	create.Storage.Database = s.origin.GetDatabase()
 	tags.NoteFollowed(create.Storage, s.origin)
@@ -245,7 +250,9 @@ func (s *deployStage) runDeploy(
 	defer cancel()
 	finished, recordErr := s.deployments.FinishDeployment(recordCtx, finish)
 	if err != nil {
-		s.discard(ctx, d)
+		if recordErr != nil || !keepForShell(ctx, s, d) {
+			s.discard(ctx, d)
+		}
 		return nil, fmt.Errorf("v%d: %w", d.GetSequence(), err)
 	}
 	if recordErr != nil {
@@ -270,6 +277,7 @@ func (s *deployStage) startInstances(
 	if err := s.configure(ctx, d.GetId()); err != nil {
 		return "", err
 	}
+	warnOfOverrides(ctx, s, d)
 	// Rules that restrict access are set before the instances start, so that the new deployment is never unprotected.
 	// Rules that may lift a restriction are set afterward, so that a failed deployment does not expose the serving one.
 	rulesFirst := s.app.Rules.Restricts() || !s.hadRules
@@ -304,6 +312,7 @@ func (s *deployStage) startInstances(
 		failed, err = s.redeploy(ctx, platform, req, d, port)
 	}
 	if err != nil {
+		s.hasConnected = slices.ContainsFunc(failed, func(i instance) bool { return i.id != "" })
 		err = withShortage(err, showLastLines(ctx, s.operation, d, failed))
 	} else if !rulesFirst {
 		err = s.setRules(ctx)

@@ -19,10 +19,14 @@ import (
 	"waypoint/internal/subprocess"
 	"waypoint/internal/upload"
 	"waypoint/internal/upload/folder"
+	"waypoint/internal/within"
 	"waypoint/runner/confine"
+	"waypoint/runner/plugin/docker/dockerfile"
 	"waypoint/runner/projectfile"
 	"waypoint/runner/projectfile/compose"
 	"waypoint/runner/projectfile/eval"
+	"waypoint/runner/projectfile/monorepo"
+	"waypoint/runner/pushed"
 )
 
 // downloadTimeout is how long a runner tries to get a folder from the cluster.
@@ -34,6 +38,7 @@ type projectFolder struct {
 	source    *deploymentpb.Source // the commit that the files were taken from; nil if that is unknown
 	temp      *statedir.Temp       // the temporary directory that has the folder; nil for a user's own folder
 	checkout  *checkout.Checkout   // the Git checkout that has the folder, or nil
+	pushed    *pushed.Commit       // nil unless polling has found the commit, and the job may leave out apps
 	unchanged bool                 // the commit that polling has found need not be deployed
 	isPreview bool                 // the files are those of a pull request
 	isLimited bool                 // the job must do without the runner's user
@@ -165,12 +170,34 @@ func (s fetchStage) openUpload(ctx context.Context) (*projectFolder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &projectFolder{path: temp.Path, source: s.Spec.GetSource(), temp: temp}
-	if err := s.download(ctx, temp); err != nil {
+	f := &projectFolder{path: filepath.Join(temp.Path, s.Spec.GetUploadPath()), source: s.Spec.GetSource(), temp: temp}
+	err = s.download(ctx, temp)
+	if err == nil && !within.Dir(temp.Path, f.path) {
+		err = errs.New(errs.Invalid, "%.100q leads out of the folder that was sent", s.Spec.GetUploadPath())
+	}
+	if err != nil {
 		s.remove(f)
 		return nil, err
 	}
 	return f, nil
+}
+
+// SentFolder returns the directory that a runner needs of a project. That is the root of its monorepo if an app is built
+// from there, and otherwise the project's own.
+func SentFolder(project *projectfile.Project) string {
+	for _, app := range project.Apps {
+		var body dockerfile.Body
+		if app.Build == nil || app.Build.Use == nil || pluginName(app.Build) != "docker" {
+			continue
+		}
+		_, _ = app.Build.Use.DecodeKnown(&body, eval.Unknown{Variables: project.Variables}) // The job reports mistakes.
+
+		context := filepath.Join(app.Dir, body.Context)
+		if repo, member := monorepo.Find(context, project.Dir); repo != nil && member != "." {
+			return repo.Root
+		}
+	}
+	return project.Dir
 }
 
 // remove removes the folder if it is a copy.

@@ -36,10 +36,11 @@ type pipeline struct {
 	built   map[string]*deploymentpb.Artifact // the artifacts by app, if buildAll has built them ahead
 	dropped map[string]string                 // by app, the guards that its new rules remove
 
-	previews  map[string]*plugin.Preview // by app; empty unless the workspace is a preview
-	databases map[string]string          // the names of the databases by their URLs
-	prepared  map[string]*preparation    // by app; empty unless the update is atomic
-	replay    *replay                    // nil unless the project comes from recipes
+	previews  map[string]*plugin.Preview          // by app; empty unless the workspace is a preview
+	databases map[string]string                   // the names of the databases by their URLs
+	prepared  map[string]*preparation             // by app; empty unless the update is atomic
+	untouched map[string]*deploymentpb.Deployment // by app, those that a push leaves as they are
+	replay    *replay                             // nil unless the project comes from recipes
 
 	checkpoint *upCheckpoint // nil unless the job deploys from files, and is not atomic
 }
@@ -111,6 +112,15 @@ func (p *pipeline) runProject(ctx context.Context) error {
 	defer removeSandbox()
 	warnOfUnguarded(ctx, p.operation)
 	if p.Spec.Deploys() {
+		if apps, err = withoutUntouched(ctx, p, apps); err != nil {
+			return err
+		}
+		if len(apps) == 0 && len(p.untouched) > 0 {
+			return nil
+		}
+		if err := discardKept(ctx, p, apps); err != nil {
+			return err
+		}
 		if err := (previewStage{p.operation, p.project}).begin(ctx, apps); err != nil {
 			return err
 		}
@@ -336,7 +346,7 @@ func (p appPipeline) run(ctx context.Context) error {
 		}
 		return backupBlocks(p).Configure(ctx)
 	case jobpb.Operation_OPERATION_RELEASE:
-		return releaseStage{p}.run(ctx, nil)
+		return releaseStage{p}.run(ctx, nil, nil)
 	case jobpb.Operation_OPERATION_UP:
 		if err := p.up(ctx); err != nil || p.app.Deploy == nil {
 			return err
@@ -375,6 +385,8 @@ func (p appPipeline) deployAndRelease(
 	ctx context.Context, artifact *deploymentpb.Artifact,
 ) (*deploymentpb.Deployment, error) {
 	deploy := &deployStage{appPipeline: p}
+	check := beginResponseCheck(ctx, deploy)
+	defer check.close()
 	d, err := deploy.run(ctx, artifact)
 	if err != nil || d == nil {
 		return nil, err
@@ -384,11 +396,12 @@ func (p appPipeline) deployAndRelease(
 		deploy.discard(ctx, d)
 		return nil, fmt.Errorf("release %s: %w", p.app.Name, err)
 	}
-	err = releaseStage{p}.run(ctx, d)
-	if err != nil {
+	if err := (releaseStage{p}).run(ctx, d, check); err != nil {
 		deploy.discardUnreleased(ctx, d)
+		return d, err
 	}
-	return d, err
+	check.greet(ctx, d)
+	return d, nil
 }
 
 // skip reports a skipped stage.

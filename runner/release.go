@@ -14,8 +14,8 @@ import (
 type releaseStage struct{ appPipeline }
 
 // run releases d. If d is nil, it releases the deployment that the job selects, by default the latest successful
-// deployment.
-func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error {
+// deployment. The check may be nil.
+func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment, check *responseCheck) error {
 	err := s.Stage("release", s.app.Name, func() (_ string, err error) {
 		if d == nil {
 			d, err = s.findDeployment(ctx)
@@ -34,6 +34,10 @@ func (s releaseStage) run(ctx context.Context, d *deploymentpb.Deployment) error
 			return "", err
 		}
 		if err := s.beforeRelease(ctx, d); err != nil {
+			return "", err
+		}
+		// The new version may fail until its migration has run.
+		if err := check.compare(ctx, d); err != nil {
 			return "", err
 		}
 		req := &plugin.ReleaseRequest{Deployment: *s.deployment(d).describe(), Body: body}

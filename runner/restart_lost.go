@@ -1,8 +1,10 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"waypoint/api/deploymentpb"
@@ -93,11 +95,11 @@ func (s restartStage) run(ctx context.Context) error {
 			if err != nil {
 				return "", err
 			}
+			if s.Spec.GetForConsole() && d.GetStatus() != deploymentpb.Status_STATUS_DESTROYED {
+				return startForConsole(ctx, s.deployment(d))
+			}
 			if d.GetStatus() != deploymentpb.Status_STATUS_SUCCEEDED {
 				continue // The deployment was destroyed in the meantime.
-			}
-			if s.Spec.GetForConsole() {
-				return startForConsole(ctx, s.deployment(d))
 			}
 			if err := s.deployment(d).start(ctx); err != nil {
 				return "", err
@@ -114,8 +116,10 @@ func startForConsole(ctx context.Context, d deployment) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	serves := len(status.GetApps()) == 1 && status.GetApps()[0].GetReleased().GetId() == d.row.GetId()
-	if !serves || !d.row.GetConsole().IsOpen(clock.Now()) {
+	isOwn := func(app *deploymentpb.AppStatus) bool {
+		return cmp.Or(keptForShell(app), app.GetReleased()).GetId() == d.row.GetId()
+	}
+	if !slices.ContainsFunc(status.GetApps(), isOwn) || !d.row.GetConsole().IsOpen(clock.Now()) {
 		return "no session waits for a container any longer", nil
 	}
 	if err := d.checkAllowed(); err != nil {

@@ -45,6 +45,15 @@ func (tx *Tx) ServingDeployment(ref *apppb.Ref) *deploymentpb.Deployment {
 	return d
 }
 
+// IsKeptForShell reports whether the instances of a deployment must not start their command. That is so if it has failed
+// while no version serves, unless its user has asked to keep it running.
+func (tx *Tx) IsKeptForShell(d *deploymentpb.Deployment) bool {
+	if d.GetStatus() != deploymentpb.Status_STATUS_FAILED || d.GetDatabase() || d.IsTask() {
+		return false
+	}
+	return tx.ServingDeployment(d.GetApp()) == nil && !tx.Job(d.GetFence().GetJobId()).GetSpec().GetKeepFailed()
+}
+
 // DefaultDeployment returns the deployment that a user means without naming one: the serving
 // deployment, or else the newest that has instances, or else the newest. ref must name an app and
 // a workspace.

@@ -213,10 +213,10 @@ type changedFile struct {
 	OldPath string `json:"old_path"`
 }
 
-// ChangesPath reports whether a pull request may change a file in a folder, which is given without a slash at either
+// ChangesPath reports whether a pull request may change a file in any of the folders, which are given without a slash at either
 // end. The result is also true if the host does not list all changes.
-func (c *Client) ChangesPath(ctx context.Context, number uint64, folder string) (bool, error) {
-	if folder == "" {
+func (c *Client) ChangesPath(ctx context.Context, number uint64, folders ...string) (bool, error) {
+	if slices.Contains(folders, "") {
 		return true, nil
 	}
 	name := "files"
@@ -231,7 +231,9 @@ func (c *Client) ChangesPath(ctx context.Context, number uint64, folder string) 
 	if err != nil {
 		return false, err
 	}
-	inFolder := func(name string) bool { return strings.HasPrefix(name+"/", folder+"/") }
+	inFolder := func(name string) bool {
+		return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(name+"/", folder+"/") })
+	}
 	touches := func(f changedFile) bool {
 		return slices.ContainsFunc([]string{f.Name, f.PreviousName, f.NewPath, f.OldPath}, inFolder)
 	}

@@ -195,7 +195,8 @@ func (c *console) queueStart(ctx context.Context, tx *state.Tx) {
 		return isPermanent && state.Understands(r, spec) && (c.d.GetHost() == "" || c.d.GetHost() == r.GetHost())
 	}
 	// Another version could have to stop for one that does not serve.
-	if tx.ServingDeployment(app).GetId() != c.d.GetId() || !slices.ContainsFunc(tx.Runners(), canStart) {
+	mayStart := tx.ServingDeployment(app).GetId() == c.d.GetId() || tx.IsKeptForShell(c.d)
+	if !mayStart || !slices.ContainsFunc(tx.Runners(), canStart) {
 		return
 	}
 	submit := &commandpb.JobSubmit{Id: ids.At(c.s.cfg.Now()), Spec: spec, Supersede: true}
@@ -216,7 +217,7 @@ func (s *Service) newConsole(tx *state.Tx, open *execpb.Open, client *callerStre
 	if d == nil || d.GetDatabase() {
 		return nil
 	}
-	isLongStopped := tx.ServingDeployment(d.GetApp()).GetId() != d.GetId() && len(tx.InstancesOfDeployment(d.GetId())) == 0
+	isLongStopped := !tx.IsKeptForShell(d) && tx.ServingDeployment(d.GetApp()).GetId() != d.GetId() && len(tx.InstancesOfDeployment(d.GetId())) == 0
 	if (open.GetInstanceId() != "" || isLongStopped) && !d.GetConsole().IsOpen(s.cfg.Now()) {
 		return nil
 	}

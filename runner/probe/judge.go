@@ -109,3 +109,18 @@ func Objection(paths []Path) string {
 	}
 	return text
 }
+
+// MostlyFails reports whether more than half of the paths that have worked now end in a server error.
+func MostlyFails(paths []Path) bool {
+	worked, failed := 0, 0
+	for _, p := range paths {
+		if class(p.Before) > class(http.StatusFound) {
+			continue
+		}
+		worked++
+		if HasFailed(p.After) {
+			failed++
+		}
+	}
+	return 2*failed > worked
+}

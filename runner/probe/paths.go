@@ -69,7 +69,8 @@ type Sample struct {
 	// Requests counts the recent requests for pages, and Private those of them that had cookies or credentials of an app.
 	Requests, Private int
 
-	routes []route
+	routes    []route
+	instances map[string]string // see At
 }
 
 // Gap says in a sentence how much of what visitors do is left out, or returns "".

@@ -47,27 +47,48 @@ type reply struct {
 
 const secretEnd = "a page with a token in its path"
 
+// At returns the sample for a version that gets no traffic yet: the requests for its app go to one of its instances.
+func (s *Sample) At(app, instanceID string) *Sample {
+	at := *s
+	at.instances = map[string]string{app: instanceID}
+	return &at
+}
+
 // Request requests some of the sample's paths from the apps of a workspace, which may be a fork.
 func (s *Sample) Request(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) ([]Answer, error) {
+	_, answers := s.Glance(ctx, api, workspace, paths)
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("request the paths: %w", context.Cause(ctx))
+	}
+	return answers, nil
+}
+
+// Glance is like Request, but returns the paths whose requests have ended before ctx, with their answers.
+func (s *Sample) Glance(ctx context.Context, api execpb.ExecClient, workspace *apppb.Ref, paths []Path) (ended []Path, answers []Answer) {
 	send := func(ctx context.Context, to route, address *url.URL) reply {
 		app := &apppb.Ref{Project: workspace.GetProject(), App: to.app, Workspace: workspace.GetWorkspace()}
-		return get(ctx, api, &execpb.ForwardOpen{App: app, Port: to.port}, address)
+		return get(ctx, api, &execpb.ForwardOpen{App: app, InstanceId: s.instances[to.app], Port: to.port}, address)
 	}
-	answers := make([]Answer, len(paths))
+	inTime := make([]*Answer, len(paths))
 	slots := make(chan struct{}, parallelRequests)
 	var requests task.WaitGroup
 	for i, p := range paths {
 		slots <- struct{}{}
 		requests.Go(func() {
 			defer func() { <-slots }()
-			answers[i] = s.follow(ctx, send, p)
+			if answer := s.follow(ctx, send, p); answer.Status != 0 || ctx.Err() == nil {
+				inTime[i] = &answer
+			}
 		})
 	}
 	requests.Wait()
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("request the paths: %w", context.Cause(ctx))
+
+	for i, answer := range inTime {
+		if answer != nil {
+			ended, answers = append(ended, paths[i]), append(answers, *answer)
+		}
 	}
-	return answers, nil
+	return ended, answers
 }
 
 // Repeat requests those of the paths that are worse, records the answers as those of the new version, and judges all paths.

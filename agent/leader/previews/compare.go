@@ -156,7 +156,7 @@ func checkPaths(
 	if !source.GetOnlyPath() {
 		return nil
 	}
-	folder := path.Clean("/" + source.GetPath())[1:]
+	folders := append([]string{path.Clean("/" + source.GetPath())[1:]}, source.GetWatch()...)
 	for number, pull := range theirs.pulls {
 		switch {
 		case ours.previews[number] != nil || !isNews(ours, theirs, pull):
@@ -165,7 +165,7 @@ func checkPaths(
 		case githost.RetryAfter(failure) > 0:
 			delete(theirs.pulls, number)
 		default:
-			changes, err := host.ChangesPath(ctx, number, folder)
+			changes, err := host.ChangesPath(ctx, number, folders...)
 			if err != nil {
 				failure = err
 				delete(theirs.pulls, number)

@@ -13,6 +13,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"waypoint/errs"
 	"waypoint/internal/git/lfs"
@@ -30,27 +31,35 @@ type Request struct {
 	Ref         string // the branch or tag that was asked for, if any
 	Path        string // the project's folder in the repository, with slashes; "" for the root
 	Submodules  bool
+	// Also has further paths, which are checked out although the repository is large.
+	Also []string
+	// NeedsAll may be nil. It gets the directory in which only Path is checked out, and says that this is not enough.
+	NeedsAll func(dir string) bool
 	// NoOwnLogins, if it is set, keeps git from the SSH keys and the .netrc of this machine's user. It is the error for
 	// a submodule that would need those keys.
 	NoOwnLogins error
-	// Previous is a commit to compare with. It may be empty.
-	Previous string
-	Output   io.Writer // gets the messages of the git program
+	Output      io.Writer // gets the messages of the git program
 }
 
 // folder returns the clean path, "" for the root.
 func (r *Request) folder() string { return path.Clean("/" + r.Path)[1:] }
 
+func (r *Request) source() source {
+	return source{url: r.URL, credentials: r.Credentials, noOwnLogins: r.NoOwnLogins}
+}
+
 // Checkout is a commit in a directory.
 type Checkout struct {
-	Folder    string // where the request's Path is on the disk
-	Unchanged bool   // the path has the same content in the previous commit
+	Folder string // where the request's Path is on the disk
+	// EmptySubmodules are the paths of the submodules, if the request has not asked for them.
+	EmptySubmodules []string
 	// Tag is the request's ref if that ref is a tag of the commit. Otherwise it is the commit's tag with the
 	// highest version, or empty if the commit has no tag.
 	Tag string
 
-	cache Cache
-	repos []*repository // the repositories of the commit and of its submodules
+	cache   Cache
+	request Request
+	repos   []*repository // the repositories of the commit and of its submodules
 }
 
 // Open checks a commit out into an existing, empty directory, with the content of files in Git LFS. The directory
@@ -65,7 +74,7 @@ func (c Cache) Open(ctx context.Context, req Request, dir string) (*Checkout, er
 	if err := c.prune(); err != nil {
 		return nil, errs.New(errs.Internal, "delete old repositories: %w", err)
 	}
-	out := &Checkout{Folder: filepath.Join(dir, filepath.FromSlash(req.folder())), cache: c}
+	out := &Checkout{Folder: filepath.Join(dir, filepath.FromSlash(req.folder())), cache: c, request: req}
 	if err := out.fill(ctx, &req, dir); err != nil {
 		out.Close()
 		return nil, err
@@ -93,8 +102,7 @@ func (c *Checkout) Close() {
 }
 
 func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
-	project := source{url: req.URL, credentials: req.Credentials, noOwnLogins: req.NoOwnLogins}
-	program, err := newProgram(project, req.Output)
+	program, err := newProgram(req.source(), req.Output)
 	if err != nil {
 		return err
 	}
@@ -103,30 +111,28 @@ func (c *Checkout) fill(ctx context.Context, req *Request, dir string) error {
 		if err := repo.fetch(ctx, program, "latest", req.Commit, req.folder() != ""); err != nil {
 			return err
 		}
-		if req.Previous != "" {
-			c.Unchanged, err = repo.unchanged(ctx, program, req)
-			if err != nil || c.Unchanged {
-				return err
-			}
-		}
 		if c.Tag, err = repo.fetchTags(ctx, program, req); err != nil {
 			return err
 		}
-		return repo.checkOut(ctx, program, req.Commit, req.folder(), dir)
+		return repo.checkOut(ctx, program, req, dir)
 	})
-	if err != nil || c.Unchanged {
+	if err != nil {
 		return err
 	}
-	if req.Submodules {
-		modules := submodules{checkout: c, project: project, program: program}
-		if err := modules.fill(ctx, req.URL, dir); err != nil {
-			return err
+
+	modules := submodules{checkout: c, project: req.source(), program: program}
+	if !req.Submodules {
+		all, _ := modules.list(ctx, dir) // A mistake in .gitmodules concerns nobody then.
+		for _, m := range all {
+			c.EmptySubmodules = append(c.EmptySubmodules, m.path)
 		}
+	} else if err := modules.fill(ctx, req.URL, dir); err != nil {
+		return err
 	}
 	return checkLFS(ctx, program, dir)
 }
 
-// withRepository lets fill use the locked repository of a URL to put a commit into dir. If the server
+// withRepository lets fill use the locked repository of a URL to put a commit into dir, which may be "" for none. If the server
 // sends no single commits or files, fill is called again with a repository that has all history.
 func (c *Checkout) withRepository(
 	ctx context.Context, program *program, url *remote.URL, commit, dir string, fill func(*repository) error,
@@ -166,17 +172,23 @@ func empty(dir string) error {
 	return nil
 }
 
-// checkOut puts a fetched commit into dir. If folder is not empty, files outside of it may be missing.
-func (r *repository) checkOut(ctx context.Context, program *program, commit, folder, dir string) error {
-	if err := program.run(ctx, r.dir, nil, "worktree", "add", "--detach", "--no-checkout", dir, commit); err != nil {
+// checkOut puts the fetched commit of a request into dir. Files outside of its paths may be missing.
+func (r *repository) checkOut(ctx context.Context, program *program, req *Request, dir string) error {
+	if err := program.run(ctx, r.dir, nil, "worktree", "add", "--detach", "--no-checkout", dir, req.Commit); err != nil {
 		return err
 	}
-	if folder != "" {
-		if err := narrow(ctx, program, dir, folder); err != nil {
-			return err
-		}
+	isNarrow, err := narrow(ctx, program, req, dir)
+	if err != nil {
+		return err
 	}
-	return program.run(ctx, dir, nil, "checkout", "--quiet", "--detach", commit)
+
+	if err := program.run(ctx, dir, nil, "checkout", "--quiet", "--detach", req.Commit); err != nil {
+		return err
+	}
+	if isNarrow && req.NeedsAll != nil && req.NeedsAll(dir) {
+		return program.run(ctx, dir, nil, "sparse-checkout", "disable")
+	}
+	return nil
 }
 
 // checkLFS refuses a checkout that has pointers of Git LFS instead of files.
@@ -192,14 +204,28 @@ func checkLFS(ctx context.Context, program *program, dir string) error {
 	return pointers.Refuse("install git-lfs on this runner")
 }
 
-// narrow limits the checkout of a large repository to a folder, and the files above it.
-func narrow(ctx context.Context, program *program, dir, folder string) error {
+// narrow limits the checkout of a large repository to the paths of a request, and the files above them.
+func narrow(ctx context.Context, program *program, req *Request, dir string) (isNarrow bool, _ error) {
+	if req.folder() == "" {
+		return false, nil
+	}
 	var files nameCounter
 	err := program.run(ctx, dir, &files, "ls-tree", "-r", "-z", "--name-only", "HEAD")
 	if err != nil || files < largeRepository {
-		return err
+		return false, err
 	}
-	return program.run(ctx, dir, nil, "sparse-checkout", "set", "--cone", "./"+folder)
+
+	args := []string{"sparse-checkout", "set", "--cone", "./" + req.folder()}
+	for _, also := range req.Also {
+		kind, _ := program.read(ctx, dir, "ls-tree", "HEAD", "--", "./"+also) // A path may be missing.
+		if !strings.HasPrefix(kind, "040000") {                               // Git accepts only directories.
+			also = path.Dir(also)
+		}
+		if also != "." {
+			args = append(args, "./"+also)
+		}
+	}
+	return true, program.run(ctx, dir, nil, args...)
 }
 
 // nameCounter counts names that end with a NUL.

@@ -164,20 +164,21 @@ func TestPathOfLargeRepository(t *testing.T) {
 	}
 }
 
-func TestUnchangedPathIsNoticed(t *testing.T) {
+func TestChangedFilesAreListed(t *testing.T) {
 	b := newBench(t)
 	first := b.repo.Commit(map[string]string{"shop/a": "1", "other": "1"})
 	second := b.repo.Commit(map[string]string{"other": "2"})
-	third := b.repo.Commit(map[string]string{"shop/a": "2"})
-	for _, c := range []struct {
-		previous, commit string
-		want             bool
-	}{{first, second, true}, {second, third, false}, {first, third, false}, {strings.Repeat("a", 40), third, false}} {
-		req := b.request(c.commit)
-		req.Path, req.Previous = "shop", c.previous
-		if out, _ := b.open(req); out.Unchanged != c.want {
-			t.Errorf("from %s to %s, the path is unchanged: %v", c.previous, c.commit, out.Unchanged)
+	req := b.request(b.repo.Commit(map[string]string{"shop/ä b": "2"}))
+	req.Path = "shop"
+	out, _ := b.open(req)
+
+	for previous, want := range map[string]string{first: "other,shop/ä b", second: "shop/ä b", req.Commit: ""} {
+		if got, err := out.ChangedSince(t.Context(), previous); err != nil || strings.Join(got, ",") != want {
+			t.Errorf("ChangedSince(%s) = %q, %v, want %q", previous, got, err, want)
 		}
+	}
+	if got, err := out.ChangedSince(t.Context(), strings.Repeat("a", 40)); err == nil {
+		t.Errorf("ChangedSince(a missing commit) = %q, want an error", got)
 	}
 }
 
@@ -188,7 +189,10 @@ func TestSubmodules(t *testing.T) {
 	b.repo.Commit(nil)
 	b.repo.Git("submodule", "add", "-q", library.HTTP("", "", nil), "vendor/lib")
 	req := b.request(b.repo.Commit(nil))
-	_, dir := b.open(req)
+	out, dir := b.open(req)
+	if got := strings.Join(out.EmptySubmodules, ","); got != "vendor/lib" {
+		t.Errorf("EmptySubmodules = %q, want vendor/lib", got)
+	}
 	if entries, err := os.ReadDir(filepath.Join(dir, "vendor/lib")); err != nil || len(entries) > 0 {
 		t.Errorf("without submodules: %v, %v", entries, err)
 	}

@@ -2,7 +2,6 @@ package checkout
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -48,27 +47,33 @@ func (r *repository) fetchRefs(ctx context.Context, program *program, withoutBlo
 	return program.run(ctx, r.dir, nil, append(args, refspecs...)...)
 }
 
-// unchanged reports whether the request's path has the same content in the previous commit. If the previous commit
-// can no longer be fetched, the path counts as changed.
-func (r *repository) unchanged(ctx context.Context, program *program, req *Request) (bool, error) {
-	if err := remote.CheckCommit(req.Previous); err != nil {
-		return false, err
+// ChangedSince returns the paths of the files and submodules that differ between another commit and the one that is
+// checked out. It fails if that commit can no longer be fetched.
+func (c *Checkout) ChangedSince(ctx context.Context, previous string) (changed []string, err error) {
+	if err := remote.CheckCommit(previous); err != nil {
+		return nil, err
 	}
-	err := r.fetch(ctx, program, "previous", req.Previous, true)
-	if errors.Is(err, errUnadvertised) && !r.history {
-		return false, err
-	}
+	program, err := newProgram(c.request.source(), nil)
 	if err != nil {
-		return false, ctx.Err()
+		return nil, err
 	}
-	var trees [2]string
-	for i, commit := range []string{req.Commit, req.Previous} {
-		trees[i], err = program.read(ctx, r.dir, "rev-parse", "--verify", commit+":"+req.folder())
-		if err != nil {
-			return false, ctx.Err()
+	defer program.close()
+
+	commit := c.request.Commit
+	err = c.withRepository(ctx, program, c.request.URL, commit, "", func(repo *repository) error {
+		withoutBlobs := c.request.folder() != "" // A later checkout of all files is faster in a repository that has them.
+		if err := repo.fetch(ctx, program, "latest", commit, withoutBlobs); err != nil {
+			return err
 		}
-	}
-	return trees[0] == trees[1], nil
+		if err := repo.fetch(ctx, program, "previous", previous, withoutBlobs); err != nil {
+			return err
+		}
+
+		names, err := program.read(ctx, repo.dir, "diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none", previous, commit)
+		changed = strings.FieldsFunc(names, func(r rune) bool { return r == 0 })
+		return err
+	})
+	return changed, err
 }
 
 // fetchTags gives the request's commit the tags that it has on the server now, so that builds can

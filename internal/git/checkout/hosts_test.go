@@ -62,9 +62,8 @@ func TestServersWithoutProtocolV2(t *testing.T) {
 		req.Path = "shop"
 		out, _ := b.open(req)
 		b.has(out.Folder, "a", "1")
-		req.Previous = first
-		if out, _ := b.open(req); !out.Unchanged {
-			t.Errorf("%s: the path has changed", name)
+		if got, err := out.ChangedSince(t.Context(), first); err != nil || strings.Join(got, ",") != "other" {
+			t.Errorf("%s: ChangedSince = %q, %v, want other", name, got, err)
 		}
 		out, dir := b.open(b.request(first))
 		if b.has(dir, "shop/a", "1"); out.Tag != "v1" {

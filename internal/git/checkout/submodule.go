@@ -113,7 +113,7 @@ func (s submodules) try(ctx context.Context, from source, commit, dir string, me
 		if err := repo.fetch(ctx, program, "latest", commit, false); err != nil {
 			return err
 		}
-		return repo.checkOut(ctx, program, commit, "", dir)
+		return repo.checkOut(ctx, program, &Request{Commit: commit}, dir)
 	})
 }
 

@@ -48,6 +48,9 @@ func (g *group) refreshSleep(tx *state.Tx) time.Duration {
 		if console := d.GetConsole(); console.IsOpen(g.registry.cfg.Node.Now()) {
 			order = &entrypointpb.Sleep{Nap: max(console.GetSince().AsTime().UnixNano(), order.GetNap()+1), Asleep: true}
 		}
+		if tx.IsKeptForShell(d) {
+			order = &entrypointpb.Sleep{Nap: max(d.GetEndedAt().AsTime().UnixNano(), d.GetSleep().GetNap()+1), Asleep: true}
+		}
 		if u := tx.Update(g.app.GetProject(), g.app.GetWorkspace()); slices.Contains(u.GetHalted(), g.id) {
 			nap := max(u.GetStartedAt().AsTime().UnixNano(), order.GetNap()+1)
 			order = &entrypointpb.Sleep{Nap: nap, Asleep: true, ForUpdate: true}
