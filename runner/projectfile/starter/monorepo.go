@@ -149,6 +149,9 @@ func (f *appFinder) proposeAll(name string) (*Project, error) {
 		servers = append(servers, v)
 	}
 
+	if len(servers) == 0 && f.root.has("index.js", "index.html") {
+		return nil, nil // The root is a small app or a site itself.
+	}
 	if len(servers) == 0 || len(servers) > maxApps {
 		return nil, errs.New(errs.Invalid, `this monorepo has %d apps in JavaScript, and a first project takes 1 to %d: `+
 			`run "waypoint init" in the directory of an app`, len(servers), maxApps)
