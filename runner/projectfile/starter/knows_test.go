@@ -42,6 +42,10 @@ func TestInitSaysWhatItKnows(t *testing.T) {
 			files{"package.json": `{"scripts": {"build": "run-s tables pages", "tables": "drizzle-kit migrate", "pages": "next build"}}`},
 			[]string{`["sh", "-c", "npm run tables"]`, `$PATH" && npm run pages`},
 		},
+		"queries in SQL": {
+			files{"package.json": nodeStart, prismaSchema: `provider = "sqlite"`, "prisma/sql/users.sql": ""},
+			[]string{"file:unused && npx prisma migrate deploy && npx prisma generate --sql"},
+		},
 		"a schema of variables": {
 			files{"package.json": `{"scripts": {"build": "next build"}}`, "src/env.ts": schema},
 			[]string{`variable "pay_key"`, "id=PAY_KEY", "id=AUTH_SECRET", `!variable "auth_secret"`, "!LEVEL", "!OTHER"},

@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -9,7 +10,11 @@ import (
 
 // This file finds how an app in JavaScript migrates its database. That happens before a release, because builds reach none.
 
-const prismaSchema = "prisma/schema.prisma"
+const (
+	prismaSchema = "prisma/schema.prisma"
+	// unusedFile ends the assignment that gives a build a SQLite database of its own.
+	unusedFile = "=file:unused"
+)
 
 var (
 	migrationCommand = regexp.MustCompile(`\b(prisma (migrate|db push)|drizzle-kit (migrate|push)|(knex|payload|mikro-orm|kysely|dbmate) (migrat|up)|` +
@@ -20,6 +25,20 @@ var (
 
 // prismaDir returns the directory in which Prisma finds a schema.
 func prismaDir(schema string) string { return path.Dir(path.Dir(schema)) }
+
+// generateClient returns the commands that generate Prisma's client. For queries in SQL, that takes a migrated database.
+func (v *server) generateClient(schema string) string {
+	prisma := strings.Join(append(v.src.packageManager().exec, "prisma"), " ")
+	if !v.src.is(path.Join(path.Dir(schema), "sql"), fs.FileMode.IsDir) {
+		return prisma + " generate"
+	}
+
+	if slices.ContainsFunc(v.placeholders, func(p string) bool { return strings.HasSuffix(p, unusedFile) }) {
+		return prisma + " migrate deploy && " + prisma + " generate --sql"
+	}
+	v.warn(`the queries in prisma/sql need "prisma generate --sql" with a migrated database: add that to the Dockerfile`)
+	return prisma + " generate"
+}
 
 // buildSteps returns the commands that build the app, and those of its script that migrate a database instead.
 func (s sources) buildSteps() (build, migrations []string) {
@@ -82,10 +101,6 @@ func (m manifest) migrates(command string) bool {
 func (v *server) planMigration(fromBuild []string) {
 	manager := v.src.packageManager()
 	schema := v.src.nearest(prismaSchema)
-	if len(v.src.glob("prisma/sql/*.sql")) > 0 {
-		v.warn(`the queries in prisma/sql need "prisma generate --sql" with a migrated database: add that to the Dockerfile`)
-	}
-
 	switch {
 	case len(fromBuild) > 0:
 		v.Migration = shell(strings.Join(fromBuild, " && "))
@@ -105,11 +120,11 @@ func (v *server) findMigration() {
 	manager := v.src.packageManager()
 	isJournal := func(file string) bool { return strings.HasSuffix(file, "/meta/_journal.json") }
 	for _, p := range slices.Insert(slices.Clone(v.src.usedPackages()), 0, usedPackage{v.src, "."}) {
-		if script := p.npm.firstScript("db:migrate", "migrate"); script != "" {
+		if script := p.src.npm.firstScript("db:migrate", "migrate"); script != "" {
 			v.migrateIn(p.path, []string{manager.program, "run", script})
 			return
 		}
-		if p.npm.uses("drizzle-kit") && slices.ContainsFunc(p.files, isJournal) {
+		if p.src.npm.uses("drizzle-kit") && slices.ContainsFunc(p.src.files, isJournal) {
 			v.migrateIn(p.path, append(manager.exec, "drizzle-kit", "migrate"))
 			return
 		}

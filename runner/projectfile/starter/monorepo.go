@@ -41,7 +41,7 @@ type member struct {
 
 // usedPackage is a package of the monorepo that an app uses.
 type usedPackage struct {
-	sources
+	src  sources
 	path string // relative to the app's directory
 }
 
@@ -197,14 +197,14 @@ func (s sources) usedPackages() []usedPackage {
 
 // links reports whether the app, or a package of the monorepo that it uses, depends on any of some packages.
 func (s sources) links(names ...string) bool {
-	return s.npm.uses(names...) || slices.ContainsFunc(s.usedPackages(), func(p usedPackage) bool { return p.npm.uses(names...) })
+	return s.npm.uses(names...) || slices.ContainsFunc(s.usedPackages(), func(p usedPackage) bool { return p.src.npm.uses(names...) })
 }
 
 // allCode is like code, with that of the packages that the app uses.
 func (s sources) allCode() []string {
 	files := s.code()
 	for _, p := range s.usedPackages() {
-		for _, file := range p.code()[:min(len(p.code()), max(maxEntries-len(files), 0))] {
+		for _, file := range p.src.code()[:min(len(p.src.code()), max(maxEntries-len(files), 0))] {
 			files = append(files, path.Join(p.path, file))
 		}
 	}
@@ -244,7 +244,7 @@ func (v *server) installFromRoot(to *stageSteps, install string) {
 	to.Steps = append(to.Steps, "WORKDIR "+path.Join(appDir, m.dir))
 	all := slices.Concat([]usedPackage{{m.root, appDir}}, m.used, []usedPackage{{v.src, "."}})
 	for _, p := range all {
-		for _, script := range p.npm.installScripts() {
+		for _, script := range p.src.npm.installScripts() {
 			to.Steps = append(to.Steps, run(in(p.path, manager.program+" run "+script)))
 		}
 	}
@@ -254,7 +254,7 @@ func (v *server) installFromRoot(to *stageSteps, install string) {
 func (v *server) usedBuilds() (commands []string) {
 	manager := v.src.packageManager()
 	for _, p := range v.src.usedPackages() {
-		if p.npm.Scripts.Build == "" {
+		if p.src.npm.Scripts.Build == "" {
 			continue
 		}
 		// Only pnpm finds them by itself, also those that are added later.

@@ -171,7 +171,7 @@ func (v *server) planJavaScript(command []string, cleanups ...string) {
 
 	var build []string
 	if schema := v.src.nearest(prismaSchema); schema != "" {
-		build = append(build, in(prismaDir(schema), strings.Join(append(manager.exec, "prisma", "generate"), " ")))
+		build = append(build, in(prismaDir(schema), v.generateClient(schema)))
 	}
 	own, migrations := v.src.buildSteps()
 	build = slices.Concat(build, v.usedBuilds(), own)
@@ -208,7 +208,7 @@ func (v *server) planNodeServices() {
 	case (isPrismaSQLite || strings.HasPrefix(examples[variable], "file:")) && v.OwnDockerfile == "":
 		v.usesDataDir = true
 		v.Env[variable] = `"file:/data/app.db"`
-		v.placeholders = append(v.placeholders, variable+"=file:unused")
+		v.placeholders = append(v.placeholders, variable+unusedFile)
 		v.moved = map[string]string{"dev.db": "app.db", "prisma/dev.db": "app.db"}
 	case provider == "mysql" || provider == "mongodb":
 		v.warnOfDatabaseServer(provider)
