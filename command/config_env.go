@@ -74,7 +74,7 @@ func (e *envFiles) run(
 	if err != nil {
 		return err
 	}
-	request := result.Compare(now, previews)
+	request := result.CompareWith(now, previews)
 	if !e.dryRun {
 		if err := confirmOverrides(env, e.approval, result.Overrides); err != nil {
 			return err

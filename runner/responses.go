@@ -28,7 +28,7 @@ const (
 
 // responseCheck compares a new version with the one that serves. A nil check does nothing.
 type responseCheck struct {
-	*deployStage
+	stage   *deployStage
 	sampled chan *probe.Sample // gets nil after an error
 	stop    func()
 	isFirst bool // no version of the app serves
@@ -41,7 +41,7 @@ func beginResponseCheck(ctx context.Context, s *deployStage) *responseCheck {
 		return nil
 	}
 
-	c := &responseCheck{deployStage: s, sampled: make(chan *probe.Sample, 1), isFirst: s.serving(ctx) == nil}
+	c := &responseCheck{stage: s, sampled: make(chan *probe.Sample, 1), isFirst: s.serving(ctx) == nil}
 	ctx, cancel := context.WithCancel(ctx)
 	var reading task.WaitGroup
 	reading.Go(func() {
@@ -64,7 +64,7 @@ func (c *responseCheck) close() {
 // compare fails if a version that is about to be released keeps responding with server errors where the serving one works.
 func (c *responseCheck) compare(ctx context.Context, d *deploymentpb.Deployment) error {
 	// A version that was stopped for the new one can be asked nothing.
-	if c == nil || c.isFirst || c.replaced || !canBeChecked(d) {
+	if c == nil || c.isFirst || c.stage.replaced || !canBeChecked(d) {
 		return nil
 	}
 	quick, cancel := context.WithTimeout(ctx, quickLook)
@@ -81,7 +81,7 @@ func (c *responseCheck) compare(ctx context.Context, d *deploymentpb.Deployment)
 
 	paths, answered := c.glance(quick, sample, d)
 	if !answered {
-		c.Printf("not compared: v%d has responded to no request within a second\n", d.GetSequence())
+		c.stage.Printf("not compared: v%d has responded to no request within a second\n", d.GetSequence())
 		return context.Cause(ctx)
 	}
 	// Without the answers of the serving version, errors may be anything.
@@ -113,7 +113,7 @@ func (c *responseCheck) glance(ctx context.Context, sample *probe.Sample, d *dep
 
 // askNew returns the paths for which a ready instance of a deployment has responded before ctx ends.
 func (c *responseCheck) askNew(ctx context.Context, sample *probe.Sample, d *deploymentpb.Deployment) []probe.Path {
-	instances, _ := c.deployment(d).instances(ctx, false) // The release reports a version without instances.
+	instances, _ := c.stage.deployment(d).instances(ctx, false) // The release reports a version without instances.
 	at := slices.IndexFunc(instances, func(i *deploymentpb.Instance) bool { return i.GetPhase().Available() })
 	if at < 0 {
 		return nil
@@ -123,7 +123,7 @@ func (c *responseCheck) askNew(ctx context.Context, sample *probe.Sample, d *dep
 		return p.Port != 0 && !slices.Contains(d.GetService().GetExtraPorts(), p.Port)
 	}
 	wanted := slices.DeleteFunc(slices.Clone(sample.Paths), isGone)
-	paths, answers := sample.At(c.app.Name, instances[at].GetId()).Glance(ctx, execpb.NewExecClient(c.Conn), c.AppRef(""), wanted)
+	paths, answers := sample.At(c.stage.app.Name, instances[at].GetId()).Glance(ctx, execpb.NewExecClient(c.stage.Conn), c.stage.AppRef(""), wanted)
 	for i, answer := range answers {
 		paths[i].SetAfter(answer)
 	}
@@ -132,7 +132,7 @@ func (c *responseCheck) askNew(ctx context.Context, sample *probe.Sample, d *dep
 
 // askServing returns those of the paths for which the serving version has responded before ctx ends, and judges them.
 func (c *responseCheck) askServing(ctx context.Context, sample *probe.Sample, asked []probe.Path) []probe.Path {
-	paths, answers := sample.Glance(ctx, execpb.NewExecClient(c.Conn), c.AppRef(""), asked)
+	paths, answers := sample.Glance(ctx, execpb.NewExecClient(c.stage.Conn), c.stage.AppRef(""), asked)
 	for i, answer := range answers {
 		paths[i].SetBefore(answer)
 	}
@@ -143,10 +143,10 @@ func (c *responseCheck) askServing(ctx context.Context, sample *probe.Sample, as
 // awaitRecovery gives a version that mostly fails the time of a start. The serving version is asked in the first round and in
 // the last one, because it may fail too by then, and need this one as its fix.
 func (c *responseCheck) awaitRecovery(ctx context.Context, sample *probe.Sample, d *deploymentpb.Deployment) error {
-	clock := newSlowStart(c.deployment(d))
+	clock := newSlowStart(c.stage.deployment(d))
 	paths := c.askServing(ctx, sample, c.askNew(ctx, sample, d))
 	if probe.MostlyFails(paths) {
-		c.Printf("waiting, because v%d %s\n", d.GetSequence(), probe.Objection(paths))
+		c.stage.Printf("waiting, because v%d %s\n", d.GetSequence(), probe.Objection(paths))
 	}
 
 	for probe.MostlyFails(paths) && clock.mayGoOn(ctx) {
@@ -165,15 +165,15 @@ func (c *responseCheck) awaitRecovery(ctx context.Context, sample *probe.Sample,
 		c.warn(d, paths)
 		return context.Cause(ctx)
 	}
-	if v, err := readVitals(ctx, c.operation, d.GetId()); err == nil {
-		showLastLines(ctx, c.operation, d, v.instances)
+	if v, err := readVitals(ctx, c.stage.operation, d.GetId()); err == nil {
+		showLastLines(ctx, c.stage.operation, d, v.instances)
 	}
 	return errs.New(errs.Conflict, "v%d %s%s%s", d.GetSequence(), probe.Objection(paths), clock.explain(), jobpb.SkipChecksHint)
 }
 
 func (c *responseCheck) warn(d *deploymentpb.Deployment, paths []probe.Path) {
 	if objection := probe.Objection(paths); objection != "" {
-		c.Printf("Warning: v%d of %s %s.\n", d.GetSequence(), c.app.Name, objection)
+		c.stage.Printf("Warning: v%d of %s %s.\n", d.GetSequence(), c.stage.app.Name, objection)
 	}
 }
 
@@ -184,18 +184,18 @@ func (c *responseCheck) greet(ctx context.Context, d *deploymentpb.Deployment) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstLook)
 	defer cancel()
-	sample, err := probe.TakeSample(ctx, c.Conn, c.ref())
+	sample, err := probe.TakeSample(ctx, c.stage.Conn, c.stage.ref())
 	if err != nil || len(sample.Paths) == 0 {
 		return // The app has no URL.
 	}
 
-	_, answers := sample.Glance(ctx, execpb.NewExecClient(c.Conn), c.AppRef(""), sample.Paths[:1])
+	_, answers := sample.Glance(ctx, execpb.NewExecClient(c.stage.Conn), c.stage.AppRef(""), sample.Paths[:1])
 	status := 0
 	if len(answers) > 0 {
 		status = answers[0].Status
 	}
 	if probe.HasFailed(status) {
-		c.Printf("Warning: %s has not answered a request successfully yet: it answers %s at %s. See \"waypoint logs -app=%[1]s\".\n",
-			c.app.Name, probe.Describe(status), sample.Paths[0].URL)
+		c.stage.Printf("Warning: %s has not answered a request successfully yet: it answers %s at %s. See \"waypoint logs -app=%[1]s\".\n",
+			c.stage.app.Name, probe.Describe(status), sample.Paths[0].URL)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"waypoint/api/configpb"
 	"waypoint/internal/envfile"
 )
@@ -106,9 +108,20 @@ func skipReason(entry envfile.Entry, hasShell bool) string {
 	return ""
 }
 
-// Compare records which variables are added, changed and unchanged for the apps, and returns the request that sets the
+// Compare is CompareWith for a caller that knows only the variables of exactly that scope.
+func (r *EnvImport) Compare(scope *configpb.Scope, current []*configpb.Variable, previews bool) *configpb.SetRequest {
+	now := &Surroundings{scope: scope}
+	for _, v := range current {
+		v = proto.CloneOf(v)
+		v.Scope = scope
+		now.variables = append(now.variables, v)
+	}
+	return r.CompareWith(now, previews)
+}
+
+// CompareWith records which variables are added, changed and unchanged for the apps, and returns the request that sets the
 // added and changed ones. The surroundings must have their values.
-func (r *EnvImport) Compare(now *Surroundings, previews bool) *configpb.SetRequest {
+func (r *EnvImport) CompareWith(now *Surroundings, previews bool) *configpb.SetRequest {
 	request := &configpb.SetRequest{}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		if now.IsShadowed(name) {

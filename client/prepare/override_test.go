@@ -25,7 +25,7 @@ func TestImportIsComparedWithWhatTheAppsGet(t *testing.T) {
 		for _, name := range []string{"BLOCK", "COMPOSE", "NEW", "REPLACED", "WIDE"} {
 			r.Set(name, "new")
 		}
-		r.Compare(&Surroundings{scope: scope, variables: variables, static: []string{"COMPOSE"}}, false)
+		r.CompareWith(&Surroundings{scope: scope, variables: variables, static: []string{"COMPOSE"}}, false)
 
 		got := fmt.Sprintf("added %v, changed %v, unchanged %v, overrides %v, shadowed %v", r.Added, r.Changed, r.Unchanged, r.Overrides, r.Shadowed)
 		if got != want {

@@ -72,7 +72,7 @@ func (p *envPage) review(v *view) (*configpb.SetRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	request := result.Compare(now, p.Previews)
+	request := result.CompareWith(now, p.Previews)
 	p.Result = result
 	p.Reviewed = fingerprint(p.For, p.Text, p.Previews, result.Added, result.Changed, result.Overrides)
 	return request, nil
