@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/schedulepb"
@@ -21,12 +20,11 @@ import (
 // deployStage starts the instances of a new deployment and waits until they are ready.
 type deployStage struct {
 	appPipeline
-	replaced bool // the platform has stopped other deployments for the new one
-	hadRules bool // the cluster had rules for the app's URLs when the deployment began
-	// hasConnected says that the deployment has failed for an instance whose entrypoint has reached the cluster.
-	hasConnected bool
-	ports        []*deploymentpb.PortSpec // of the new deployment
-	origin       *deploymentpb.Origin     // of the image in the last plan
+	replaced  bool                     // the platform has stopped other deployments for the new one
+	hadRules  bool                     // the cluster had rules for the app's URLs when the deployment began
+	isUnready bool                     // the deployment has failed because of its instances
+	ports     []*deploymentpb.PortSpec // of the new deployment
+	origin    *deploymentpb.Origin     // of the image in the last plan
 }
 
 // run deploys an artifact. If record is nil, it deploys the artifact that the job selects, by default the latest. It
@@ -312,7 +310,7 @@ func (s *deployStage) startInstances(
 		failed, err = s.redeploy(ctx, platform, req, d, port)
 	}
 	if err != nil {
-		s.hasConnected = slices.ContainsFunc(failed, func(i instance) bool { return i.id != "" })
+		s.isUnready = len(failed) > 0
 		err = withShortage(err, showLastLines(ctx, s.operation, d, failed))
 	} else if !rulesFirst {
 		err = s.setRules(ctx)

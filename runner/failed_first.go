@@ -18,11 +18,16 @@ import (
 func keepForShell(ctx context.Context, s *deployStage, d *deploymentpb.Deployment) bool {
 	isPlain := s.attempt.update == nil && s.replay == nil && !s.IsDisposable() && !s.Spec.GetKeepFailed()
 	hasShell := d.GetEntrypoint() && !d.IsTask() && runsInDocker(s.appPipeline)
-	if !isPlain || !hasShell || !s.hasConnected || ctx.Err() != nil {
+	if !isPlain || !hasShell || !s.isUnready || ctx.Err() != nil {
 		return false
 	}
 	// A serving version has the shell, and may need the volumes back.
 	if s.replaced || s.serving(ctx) != nil {
+		return false
+	}
+
+	// Without an entrypoint that reaches the cluster, there is no shell.
+	if known, _ := s.deployment(d).instances(ctx, true); len(known) == 0 {
 		return false
 	}
 
