@@ -3,7 +3,9 @@
 package hosts
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,9 +48,21 @@ func TestIdleMachinesCostNoMoreThanWithThePreviousRelease(t *testing.T) {
 	}
 }
 
-// idleCost returns the cost of one minute.
-func idleCost(l *Lab) (used cost) {
-	const settling = 30 * time.Second
+// idleCost returns the least that one of three minutes has cost. A deployment and an upgrade leave work for a while.
+func idleCost(l *Lab) cost {
+	var minutes []cost
+	for range 3 {
+		minutes = append(minutes, costOfAMinute(l))
+	}
+	l.t.Logf("the minutes have cost %+v", minutes)
+
+	return cost{
+		ticks:   slices.MinFunc(minutes, func(a, b cost) int { return cmp.Compare(a.ticks.sum(), b.ticks.sum()) }).ticks,
+		written: slices.MinFunc(minutes, func(a, b cost) int { return cmp.Compare(a.written.sum(), b.written.sum()) }).written,
+	}
+}
+
+func costOfAMinute(l *Lab) (used cost) {
 	add := func(sign float64) {
 		for _, m := range l.Machines {
 			lines := strings.NewReader(m.Run(printCosts))
@@ -62,7 +76,6 @@ func idleCost(l *Lab) (used cost) {
 		}
 	}
 
-	must.NoError(l.t, harness.Pause(l.t.Context(), settling))
 	add(-1)
 	must.NoError(l.t, harness.Pause(l.t.Context(), time.Minute))
 	add(1)
