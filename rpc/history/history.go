@@ -2,6 +2,32 @@
 // them. The command line and the web UI show its plans, and submit their jobs.
 //
 // It changes nothing, and must not know how a job restores.
+//
+// # One site through a day
+//
+// Each restore first takes a backup, and then begins a branch at an earlier state:
+//
+//	10:00  the schedule takes backup A
+//	11:00  "up" takes B, and deploys web/v2
+//	12:00  "restore -at=10:30" takes C, and returns to A
+//	13:00  its undo, "restore C", takes D, and returns to C
+//
+//	A ---- B ---- C ---- (undo) ---- now
+//	 \
+//	  (restore) ---- D
+//
+// A time stands for the state that the site had then. So chooser.newest follows the lineage of that time back, and passes
+// over what a restore had discarded by then:
+//
+//	-at=10:30        A
+//	-at=11:30        B, because no restore had happened yet
+//	-at=12:30        A, because the first restore had discarded B and C
+//	-at=13:30        C, because the undo has brought it back, and has discarded D
+//	-before=web/v2   B
+//	-before=restore  D
+//	no time          B: without a time, the backups of restores do not count, or a repeated command would undo itself
+//
+// With a journal, a time takes the last point up to that time instead, where that is later than the backup.
 package history
 
 import (
