@@ -50,7 +50,7 @@ type Checker struct {
 }
 
 // Check returns what the bucket lacks. An error means that this is not known. Repositories in the buckets of backup
-// blocks are not checked.
+// blocks are not checked, nor are those in a newer format of pgBackRest.
 func (k *Checker) Check(
 	ctx context.Context, client *bucket.Client, settings *bucketpb.Settings, list []*checkpointpb.Checkpoint,
 ) (Findings, error) {

@@ -131,6 +131,18 @@ func TestWhatARestoreNeedsIsLookedFor(t *testing.T) {
 	}
 }
 
+func TestANewerFormatOfPgBackRestIsNotCalledDamaged(t *testing.T) {
+	f := newFixture(t)
+	for name, content := range f.objects {
+		if strings.Contains(name, backupInfo) {
+			f.put(name, append([]byte("PGBR006\x00"), content[len("Salted__"):]...))
+		}
+	}
+	if got := f.missing(); got != "" {
+		t.Errorf("it misses %q, want nothing", got)
+	}
+}
+
 func TestAnIndexIsDownloadedOnceAndARefusalIsNoFinding(t *testing.T) {
 	f := newFixture(t)
 	f.missing()

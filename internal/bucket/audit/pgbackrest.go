@@ -8,6 +8,7 @@ import (
 	"crypto/cipher"
 	"crypto/sha1"
 	"encoding/json"
+	"errors"
 	"path"
 	"slices"
 	"strconv"
@@ -25,6 +26,12 @@ const (
 	archiveInfo = archiveDir + "/archive.info"
 	maxInfoFile = 16 << 20 // bytes
 )
+
+// formatMagic begins the encrypted info files of repositories in format 6 or later, which derive their keys in another way:
+// https://github.com/pgbackrest/pgbackrest/pull/2836
+const formatMagic = "PGBR"
+
+var errOtherFormat = errors.New("the repository has a newer format")
 
 // baseBackup is an entry of backup.info.
 type baseBackup struct {
@@ -53,6 +60,9 @@ type pgRepository struct {
 func openPgBackRest(ctx context.Context, r repository) (func(part) error, error) {
 	// pgBackRest writes this object after those that it names, so it is read before the listings.
 	backups, err := readBackupInfo(ctx, r)
+	if errors.Is(err, errOtherFormat) {
+		return func(part) error { return nil }, nil // A finding would have sound backups abandoned.
+	}
 	if isLack(err) {
 		return nil, cmp.Or(checkNotEmpty(ctx, r), err)
 	}
@@ -142,6 +152,9 @@ func readBackupInfo(ctx context.Context, r repository) ([]baseBackup, error) {
 		sealed, err := r.read(ctx, name, maxInfoFile)
 		if err != nil && !errs.Is(err, errs.NotFound) && !isLack(err) {
 			return nil, err
+		}
+		if bytes.HasPrefix(sealed, []byte(formatMagic)) {
+			return nil, errOtherFormat
 		}
 		if backups, isSound := parseBackupInfo(decryptSalted(sealed, r.password())); isSound {
 			return backups, nil
