@@ -90,7 +90,7 @@ func jobTable(env *cli.Env, jobs []*jobpb.Job) *output.Table {
 		if j.GetSpec().GetApp() != "" {
 			app += "/" + j.GetSpec().GetApp()
 		}
-		operation := strings.TrimSpace(j.GetSpec().Verb() + " " + j.GetSpec().GetMachine().GetHost())
+		operation := strings.TrimSpace(j.GetSpec().Label() + " " + j.GetSpec().GetMachine().GetHost())
 		table.Row(j.GetId(), operation, app, j.GetSpec().GetWorkspace(), formatState(j.GetState()),
 			output.Ago(env.Now(), j.GetCreatedAt()), j.GetActor().Text(), took(j.GetAssignedAt(), j.GetEndedAt()), note)
 	}
@@ -123,7 +123,7 @@ func showJob(w io.Writer, env *cli.Env, j *jobpb.Job) error {
 	spec := j.GetSpec()
 	fields := &output.Fields{}
 	fields.Add("ID", j.GetId())
-	fields.Add("Operation", spec.Verb())
+	fields.Add("Operation", spec.Label())
 	fields.Add("Machine", spec.GetMachine().GetHost())
 	fields.Add("Project", spec.GetProject())
 	fields.Add("App", spec.GetApp())

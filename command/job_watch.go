@@ -232,7 +232,7 @@ func (v *jobView) joinRune(u *jobpb.WatchResponse) {
 
 // jobError returns an error if the job did not succeed.
 func jobError(j *jobpb.Job) error {
-	what := j.GetSpec().Verb()
+	what := j.GetSpec().Label()
 	if project := j.GetSpec().GetProject(); project != "" {
 		what += " " + project
 	}

@@ -13,6 +13,14 @@ func (x *Spec) Verb() string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(x.GetOperation().String(), "OPERATION_")), "_", " ")
 }
 
+// Label is Verb for lists and messages. It calls a job that starts lost instances a "restart", because that replaces no data.
+func (x *Spec) Label() string {
+	if x.GetOperation() == Operation_OPERATION_RESTORE {
+		return "restart"
+	}
+	return x.Verb()
+}
+
 // Deploys reports whether the job makes new deployments.
 func (x *Spec) Deploys() bool { return x.has(deploys) }
 

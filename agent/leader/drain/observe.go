@@ -155,7 +155,7 @@ func awaitedJobs(tx *state.Tx, m *machinepb.Machine) (lines []string) {
 		})
 	}
 	for _, job := range jobs {
-		lines = append(lines, fmt.Sprintf("job %s (%s)", job.GetId(), job.GetSpec().Verb()))
+		lines = append(lines, fmt.Sprintf("job %s (%s)", job.GetId(), job.GetSpec().Label()))
 	}
 	return lines
 }

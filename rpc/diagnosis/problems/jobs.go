@@ -207,7 +207,7 @@ func Covers(job *jobpb.Job, app string) bool {
 
 // DescribeJob describes a job: `"up" of commit 1a2b3c4 by Git webhook`.
 func DescribeJob(job *jobpb.Job) string {
-	text := fmt.Sprintf("%q", job.GetSpec().Verb())
+	text := fmt.Sprintf("%q", job.GetSpec().Label())
 	if commit := job.GetSpec().GetSource().GetCommit(); commit != "" {
 		text += " of commit " + commit[:min(len(commit), 7)]
 	}
