@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -94,6 +95,24 @@ func TestDrainedMachineGetsItsJobsWhenItResumes(t *testing.T) {
 	}
 	b.Do(&commandpb.Command_MachineResume{MachineResume: &commandpb.MachineResume{Name: "b"}})
 	b.running(up)
+}
+
+func TestAJobAvoidsAMachineThatIsImpairedAndNotDrainedYet(t *testing.T) {
+	for impaired, healthy := range map[string]string{"a": "b", "b": "a"} {
+		b := newShop(t)
+		runners := map[string]string{}
+		for i, name := range []string{"a", "b"} {
+			b.Machine(name, fmt.Sprint("192.0.2.", i+1))
+			runners[name] = b.attachInSwarm(name, "0.3.0", runnerpb.SwarmRole_SWARM_ROLE_MANAGER)
+		}
+		hangs := map[string]*machinepb.Impairment{impaired: {Cause: machinepb.Impairment_CAUSE_DOCKER_HANGS}}
+		b.Lead(&commandpb.Command_CopiesAdvance{CopiesAdvance: &commandpb.CopiesAdvance{Impaired: hangs}})
+		b.term(new(atomic.Int64))
+
+		if job := b.running(b.submitSpec(operation("web", nil))); job.GetRunnerId() != runners[healthy] {
+			t.Errorf("the job runs on %s, want %s", impaired, healthy)
+		}
+	}
 }
 
 func TestAJobThatPlacesVolumesWaitsForNothing(t *testing.T) {

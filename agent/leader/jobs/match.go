@@ -140,7 +140,7 @@ func isCutOff(tx *state.Tx, runner *runnerpb.Runner) bool {
 }
 
 // best returns the ID of the runner with the most free slots that may take the job, or
-// "" if there is no such runner. A silent runner is the last resort.
+// "" if there is no such runner. A doubtful runner is the last resort.
 func (c capacity) best(job *jobpb.Job) (best string) {
 	free := func(runnerID string) int { return c.free[poolOf(c.tx, runnerID, job)] }
 	if !slices.ContainsFunc(c.runners, func(r *runnerpb.Runner) bool { return free(r.GetId()) > 0 }) {
@@ -152,8 +152,8 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 			continue
 		}
 		better := free(id) > free(best)
-		if best != "" && c.silent[id] != c.silent[best] {
-			better = !c.silent[id]
+		if best != "" && c.isDoubtful(id) != c.isDoubtful(best) {
+			better = !c.isDoubtful(id)
 		}
 		allowed := mayTake(runner, job) || c.tx.RestoresHere(runner, job)
 		if better && allowed && c.confines(runner, job) && !heldByDrain(c.tx, runner, job, c.runners) {
@@ -161,6 +161,11 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 		}
 	}
 	return best
+}
+
+// isDoubtful reports whether a job would probably fail on a runner. An impaired machine may be drained only later, or never.
+func (c capacity) isDoubtful(runnerID string) bool {
+	return c.silent[runnerID] || c.tx.Machine(c.tx.Runner(runnerID).GetHost()).GetImpairment() != nil
 }
 
 // confines reports whether a runner can confine a job as far as the job needs that.
