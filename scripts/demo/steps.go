@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
+	"waypoint/internal/wait"
 	"waypoint/test/harness"
 )
 
@@ -241,6 +242,7 @@ func (d *demo) checkWrites(ctx context.Context, writes *harness.Writer, termBefo
 		d.out.say("The cluster has held %d elections.", term-termBefore)
 		limit += pausePerElection
 	}
+	limit = wait.Scaled(limit) // On busy cores, the writer itself has to wait.
 	if gap > limit {
 		return fmt.Errorf("writes paused for %.2f s, more than %.0f s", gap.Seconds(), limit.Seconds())
 	}
