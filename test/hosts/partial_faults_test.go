@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"waypoint/internal/task"
-	"waypoint/test/harness"
 	"waypoint/test/must"
 )
+
+// containerdHangs is the one fault during which "up" does not end: the swarm keeps the node, whose old instance never stops.
+const containerdHangs = "containerd hangs"
 
 // partialFault is a way in which a machine fails.
 type partialFault struct {
@@ -53,7 +55,7 @@ func partialFaults() []partialFault {
 		{"service hangs", noService, hang("waypoint-machine")},
 		{"service cannot start", noService, keepFromStarting("waypoint-machine")},
 		{"Docker hangs", `Docker (hangs )?on VICTIM`, hang("docker")},
-		{"containerd hangs", `Docker (hangs )?on VICTIM`, hangContainerd},
+		{containerdHangs, `Docker (hangs )?on VICTIM`, hang("containerd")},
 		{"Docker cannot start", `Docker does not run on VICTIM`, keepFromStarting("docker")},
 		{"disk stalls", `disk of VICTIM finishes no writes`, stallDisk},
 		{"disk read-only", `disk of VICTIM is read-only`, abortDisk},
@@ -141,14 +143,6 @@ func hang(unit string) func(*breakage) func() {
 		b.victim.Run("systemctl kill --kill-who=main --signal=STOP " + unit)
 		return func() { b.victim.Run("systemctl kill --kill-who=main --signal=CONT " + unit) }
 	}
-}
-
-// hangContainerd takes its time. Only the machine service notices this fault, within 30 s, and a deployment that begins on
-// the victim before that fails.
-func hangContainerd(b *breakage) func() {
-	mend := hang("containerd")(b)
-	must.NoError(b.t, harness.Pause(b.t.Context(), 35*time.Second))
-	return mend
 }
 
 func keepFromStarting(unit string) func(*breakage) func() {

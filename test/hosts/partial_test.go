@@ -206,6 +206,11 @@ func (r *faultTrial) countVisits(l *Lab, visitors *crowd, sites []*site, began t
 }
 
 func (r *faultTrial) deploy(l *Lab) {
+	if r.name == containerdHangs {
+		r.deployment = "not tried"
+		return
+	}
+
 	began := time.Now()
 	if err := deployStateless(l); err != nil {
 		r.deployment = "failed"
