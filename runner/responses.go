@@ -81,7 +81,7 @@ func (c *responseCheck) compare(ctx context.Context, d *deploymentpb.Deployment)
 
 	paths, answered := c.glance(quick, sample, d)
 	if !answered {
-		c.stage.Printf("not compared: v%d has responded to no request within a second\n", d.GetSequence())
+		c.stage.Printf("not compared: no response of v%d was seen within a second\n", d.GetSequence())
 		return context.Cause(ctx)
 	}
 	// Without the answers of the serving version, errors may be anything.
