@@ -16,6 +16,8 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/database/supervisor"
+	"waypoint/internal/release"
+	"waypoint/version"
 )
 
 // Paths in a member.
@@ -32,9 +34,10 @@ const (
 // FullMembers is how many members a database needs to survive the loss of one.
 const FullMembers = 3
 
-// SupervisorRevision rises with each release whose waypoint-member all members must get. The next job then adds the
-// program to the images that have an older one, and restarts the members.
-const SupervisorRevision = 1
+// SupervisorRevision rises with each release, so that no fix depends on somebody raising it. The next job then adds
+// waypoint-member and the entrypoint to the images that have older ones, and restarts the members. All releases up to
+// 0.6 have the revision 1.
+func SupervisorRevision() int { return release.Ordinal(version.Release) }
 
 // The actions of Script. An action that fails exits with a code other than 0, and says why on standard error.
 const (
@@ -65,6 +68,9 @@ const (
 	ActionEmpty      = "empty"      // prints "yes" if apps have stored nothing, else "no"
 	ActionShell      = "shell"      // runs the engine's client; its first argument is "app" or "admin"
 	ActionRestored   = "restored"   // prints which backup a restored database has; only with Traits.Snapshots
+	// ActionAdmit makes sure that all running members admit apps with the password that is its input. It fails if that
+	// needs a restart.
+	ActionAdmit = "admit"
 	// ActionImport copies its input into the database. Its first argument, "url" or "dump", is the kind of the input.
 	// "replace" may follow, and after that "allow-empty".
 	ActionImport = "import"

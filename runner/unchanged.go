@@ -12,8 +12,10 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/internal/allowance"
+	"waypoint/internal/release"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
+	"waypoint/version"
 )
 
 // unchanged returns the serving deployment if a new deployment of the artifact would be the same, and the platform
@@ -46,6 +48,9 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		return nil
 	}
 	if !sameLifecycle(d, s.app) || d.GetOnlyMarkedValues() != s.Registration.GetOnlyMarkedValues() {
+		return nil
+	}
+	if hasOldEntrypoint(ctx, s.operation, d) {
 		return nil
 	}
 	if record == nil {
@@ -81,6 +86,16 @@ func (s *deployStage) unchanged(ctx context.Context, record *deploymentpb.Artifa
 		s.Printf("%s", plan.LeftOut)
 	}
 	return d
+}
+
+// hasOldEntrypoint reports whether an instance of a deployment has the entrypoint of an earlier release than this runner.
+// An app that never changes would otherwise get no fix of the entrypoint.
+func hasOldEntrypoint(ctx context.Context, o *operation, d *deploymentpb.Deployment) bool {
+	request := &deploymentpb.ListInstancesRequest{App: d.GetApp(), DeploymentId: d.GetId()}
+	answer, _ := o.deployments.ListInstances(ctx, request) // After an error, the next deployment asks again.
+	return slices.ContainsFunc(answer.GetInstances(), func(i *deploymentpb.Instance) bool {
+		return release.IsOlder(i.GetBuild().GetRelease(), version.Release)
+	})
 }
 
 // sameLifecycle reports whether a deployment has the lifetime and the backends that the project file gives its app.

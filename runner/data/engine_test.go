@@ -70,7 +70,7 @@ func startEngine(w *world) *fakeEngine {
 		world: w, volumes: map[string]*fakeVolume{}, containers: map[string]*fakeContainer{}, outputs: map[string]string{},
 	}
 	mux := http.NewServeMux()
-	image := object{"Id": "sha256:1", "Os": "linux", "Config": object{"Env": []string{"MEMBER_SUPERVISOR_REVISION=999"}}}
+	image := object{"Id": "sha256:1", "Os": "linux", "Config": object{"Env": []string{"MEMBER_SUPERVISOR_REVISION=999999999"}}}
 	importImage := func(r *http.Request) (int, any) {
 		layer, _ := io.ReadAll(r.Body)
 		image["RootFS"] = object{"Layers": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(layer))}}

@@ -181,7 +181,7 @@ func (t *target) setStore(ctx context.Context, block projectfile.Backup, old *da
 
 // provideImage makes sure that the spec has an image which the members' machines can get, and which can use their data.
 // With build it makes a new image. Otherwise it keeps the image of the spec, and only adds the supervisor if that is
-// missing.
+// missing or older.
 func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 	spec := t.db.GetSpec()
 	if build {

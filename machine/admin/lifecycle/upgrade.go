@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
 	"waypoint/errs"
+	"waypoint/internal/release"
 	"waypoint/protocol"
 )
 
@@ -83,6 +85,27 @@ func DescribeUpgrade(c *Cluster, plan []Upgrade, release string) Summary {
 			TwoServers)
 	}
 	return s
+}
+
+// OldPrograms returns a line for each workspace whose instances run an earlier release than the target. The line has
+// the command that renews them, and their names in a comment.
+func OldPrograms(instances []*clusterpb.Instances, target *versionpb.Build) (lines []string) {
+	byCommand := map[string][]string{}
+	for _, group := range instances {
+		running := group.GetBuild().GetRelease()
+		if group.GetConnected() == 0 || !release.IsOlder(running, target.GetRelease()) {
+			continue
+		}
+		app := group.GetApp()
+		command := fmt.Sprintf("waypoint up -remote -project=%s -workspace=%s", app.GetProject(), app.GetWorkspace())
+		byCommand[command] = append(byCommand[command], fmt.Sprintf("%s (%s)", app.GetApp(), running))
+	}
+
+	for _, command := range slices.Sorted(maps.Keys(byCommand)) {
+		names := slices.Compact(slices.Sorted(slices.Values(byCommand[command])))
+		lines = append(lines, command+"  # "+strings.Join(names, ", "))
+	}
+	return lines
 }
 
 func errNotAdopted(what string) error {

@@ -1,11 +1,15 @@
 package lifecycle
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"waypoint/api/apppb"
+	"waypoint/api/clusterpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
+	"waypoint/api/versionpb"
 	"waypoint/test/must"
 )
 
@@ -124,5 +128,22 @@ func TestTheWayBackIsTrue(t *testing.T) {
 			c.upgrade(tt.upgraded...)
 			wantInOrder(t, firstUpgrade(t, tt.to).WayBack(c, build(tt.to), "/restore"), tt.want...)
 		})
+	}
+}
+
+func TestWhatRunsOldProgramsIsNamedWithOneCommandForItsWorkspace(t *testing.T) {
+	group := func(project, app, release string, connected uint32) *clusterpb.Instances {
+		ref := &apppb.Ref{Project: project, App: app, Workspace: "default"}
+		return &clusterpb.Instances{App: ref, Build: &versionpb.Build{Release: release}, Connected: connected}
+	}
+	running := []*clusterpb.Instances{
+		group("shop", "web", "0.6.0", 1), group("shop", "db", "0.5.0", 3), group("shop", "worker", "0.7.0", 1),
+		group("blog", "web", "0.7.0-dev", 1), group("gone", "web", "0.6.0", 0),
+	}
+
+	got := OldPrograms(running, &versionpb.Build{Release: "0.7.0"})
+	want := []string{"waypoint up -remote -project=shop -workspace=default  # db (0.5.0), web (0.6.0)"}
+	if !slices.Equal(got, want) {
+		t.Errorf("OldPrograms = %q, want %q", got, want)
 	}
 }

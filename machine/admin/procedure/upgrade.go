@@ -67,8 +67,7 @@ func Upgrade(ctx context.Context, s *Session, source *programs.Source, adopt Ado
 	question := "Install Docker's plugin buildx?"
 	if len(plan) > 0 {
 		question = fmt.Sprintf("Upgrade to %s?", release)
-		result = fmt.Sprintf(`All machines run %s. Apps and databases get its entrypoint and its supervisor with `+
-			`their next "waypoint up". Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
+		result = fmt.Sprintf(`All machines run %s. Upgrade "waypoint" on your colleagues' computers and in CI too.`, release)
 	}
 	for _, name := range u.lackingBuilder() {
 		step := fmt.Sprintf("Install %s on %s.", u.hosts[name].System.BuilderPackages(), name)
@@ -92,7 +91,22 @@ func Upgrade(ctx context.Context, s *Session, source *programs.Source, adopt Ado
 	if err := u.finishAdoption(ctx, adopt); err != nil {
 		return nil, unfinished(err)
 	}
-	return u.result(summary, result), nil
+	return u.result(summary, result+u.oldPrograms(ctx)), nil
+}
+
+// oldPrograms returns a paragraph that names the apps and databases with programs of an earlier release, or "".
+func (u *upgrader) oldPrograms(ctx context.Context) string {
+	components, err := clusterpb.NewClusterClient(u.Cluster).Components(ctx, &clusterpb.ComponentsRequest{})
+	if err != nil {
+		return fmt.Sprintf("\n\nIt is not known which apps and databases still run older programs: %v. Repeat the command to see.", err)
+	}
+
+	lines := lifecycle.OldPrograms(components.GetInstances(), u.target)
+	if len(lines) == 0 {
+		return ""
+	}
+	return "\n\nThese apps and databases still run the entrypoint and the supervisor of an earlier release. " +
+		"To renew them, run each command in its project's directory:\n  " + strings.Join(lines, "\n  ")
 }
 
 // lackingBuilder returns the machines whose runners cannot build a Dockerfile. Release 0.3 has left Ubuntu that way.

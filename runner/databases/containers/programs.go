@@ -51,7 +51,7 @@ func (p Programs) read(ctx context.Context, e *engine.Engine) (programFiles, err
 	}
 	result.files["supervisor"] = supervisor
 	result.instructions += fmt.Sprintf("\nCOPY supervisor %s\nENV %s=%d",
-		database.SupervisorPath, revisionVariable, database.SupervisorRevision)
+		database.SupervisorPath, revisionVariable, database.SupervisorRevision())
 	return result, nil
 }
 
@@ -74,7 +74,7 @@ func (d *Database) AddSupervisor(ctx context.Context, name string, p Programs) (
 	}
 	defer e.Close()
 	revision, err := supervisorRevision(ctx, e, name)
-	if err != nil || revision >= database.SupervisorRevision {
+	if err != nil || revision >= database.SupervisorRevision() {
 		return name, err
 	}
 	programs, err := p.read(ctx, e)
