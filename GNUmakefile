@@ -347,6 +347,10 @@ bench-update: setup-bench prepare-hosts build
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestHoldsOfASite$$' ./test/hosts -bars; \
 	[[ -z $${missed:-} ]]
 
+.PHONY: bench-restore-databases
+bench-restore-databases: prepare-hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestARestoreOfDatabasesAndItsUndo$$' ./test/hosts -bars
+
 .PHONY: bench-image
 bench-image: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfALargeImage$$' ./test/hosts -bars

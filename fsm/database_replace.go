@@ -72,8 +72,7 @@ func checkReplace(o *op, c *commandpb.DatabaseReplace) error {
 	return checkDatabaseName(o, &apppb.Ref{Project: project, App: c.GetFormerName(), Workspace: workspace})
 }
 
-// renameDatabase stores a database and its deployment under another name. Running instances keep the
-// old name until they end.
+// renameDatabase stores a database and its deployment under another name.
 func renameDatabase(o *op, row *databasepb.Database, name, partnerID string) {
 	row.Rename = &databasepb.Rename{
 		FirstName:    row.FirstName(),
@@ -87,6 +86,17 @@ func renameDatabase(o *op, row *databasepb.Database, name, partnerID string) {
 	deployment.App = row.GetApp()
 	deployment.Sequence = o.nextSequence(row.GetApp(), deploymentCounter)
 	state.Put(o.WriteTx, deployment)
+	if !o.active(nodeVersion9) {
+		return
+	}
+
+	// Members need not restart for a new name, and users find their logs and shells by it.
+	for _, instance := range o.Instances(nil, row.GetId(), false) {
+		instance = proto.CloneOf(instance)
+		instance.App = deployment.GetApp()
+		instance.DeploymentSequence = deployment.GetSequence()
+		state.Put(o.WriteTx, instance)
+	}
 }
 
 // checkKnowsRename refuses a change by a runner of release 0.2, which would look for the volumes and the backups of a

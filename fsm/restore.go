@@ -84,7 +84,10 @@ func noteReplacement(o *op, former, successor *databasepb.Database) {
 		}
 	}
 	saved := before.Database(former.Name())
-	isInBackup := (before.GetKept().IsOpen() || before.GetForJobId() != "") && saved.GetRecord().GetId() == former.GetId() && saved.GetLsn() != ""
+	isOfThisRestore := before.GetKept().IsOpen() || before.GetForJobId() != ""
+	// Redis has no position, so only a backup in the bucket has its data.
+	hasData := saved.GetLsn() != "" || (saved.GetRepository() != nil && o.active(nodeVersion9))
+	isInBackup := isOfThisRestore && saved.GetRecord().GetId() == former.GetId() && hasData
 	if work := job.GetSpec().GetCheckpoint().GetRestore(); work != nil && !work.GetForce() && isInBackup {
 		former.KeptFor = before.GetId()
 	}

@@ -13,6 +13,7 @@ import (
 	"waypoint/api/recipepb"
 	"waypoint/errs"
 	"waypoint/runner/data"
+	"waypoint/runner/databases"
 )
 
 // backupRestore restores the job's workspace from a saved checkpoint: first its data, and then its apps.
@@ -73,7 +74,11 @@ func (s *backupRestore) run(ctx context.Context) error {
 	} else if err := s.restoreData(ctx); err != nil {
 		return err
 	}
-	if err := s.deploy(ctx); err != nil {
+	err := s.deploy(ctx)
+	if failure := databases.StopReplaced(ctx, data.Databases(s.data())); failure != nil {
+		s.Printf("Warning: %v\n", failure) // The site is back, and the next restore tries again.
+	}
+	if err != nil {
 		return err
 	}
 	return s.restore.Advance(ctx, projectpb.Restore_PHASE_DONE)

@@ -77,7 +77,7 @@ func (w *wayBack) frame(ctx context.Context, install func(context.Context) error
 		if err := data.FlushCaches(ctx, w.data()); err != nil {
 			return err
 		}
-		u.postpone(func(ctx context.Context) error { return data.StartReplaced(ctx, w.data(), w.to) })
+		u.postpone(func(ctx context.Context) error { return data.SettleReplaced(ctx, w.data(), w.to) })
 		if !w.returnsApps {
 			return nil
 		}

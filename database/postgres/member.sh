@@ -280,7 +280,7 @@ backup)
 	;;
 test) test_backups >&2 ;;
 pgbackrest-push) archive "$2" ;;
-password) set_password ;;
+password | admit) set_password ;;
 empty) is_empty ;;
 create-app) create_app ;;
 create-slots)

@@ -54,6 +54,17 @@ is_empty() {
 	if [[ $keyspace == *keys=* ]]; then echo no; else echo yes; fi
 }
 
+# admit can only check the password, because each member reads it when it starts.
+admit() {
+	local password ports=("$port") each
+	IFS= read -r password
+	((members == 1)) || mapfile -t ports < <(seq $((redis_ports + 1)) $((redis_ports + members)))
+	for each in "${ports[@]}"; do
+		[[ $(REDISCLI_AUTH=$password timeout 2 redis-cli -p "$each" --user default PING 2>&1) == PONG ]] ||
+			fail "the member at port $each has another password"
+	done
+}
+
 shell() {
 	local user=default
 	REDISCLI_AUTH=$app_password
@@ -102,7 +113,7 @@ start | switchover)
 		exec $supervisor redis switchover
 	fi
 	;;
-maintain | alone | shell | backup | restore | restored | import | receive) "$@" ;;
+maintain | alone | admit | shell | backup | restore | restored | import | receive) "$@" ;;
 export) export_data | gzip --fast ;;
 dump) export_data ;;
 flush) backup full ;;

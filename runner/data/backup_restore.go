@@ -116,6 +116,7 @@ func (r *BackupRestore) items() (items []Item) {
 		item := Item{Swap: r.databaseSwap(saved), Title: "database " + name, FetchStage: Stage{"fetch database", name}}
 		if saved.GetRepository() != nil {
 			item.InstallStage = Stage{"restore database", name}
+			item.InstallsConcurrently = true
 		}
 		items = append(items, item)
 	}

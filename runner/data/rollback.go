@@ -117,12 +117,15 @@ func rollbackItem(swap databases.Rollback) Item {
 	item := Item{Swap: swap, Title: "database " + name, InstallStage: Stage{"return database", name}}
 	if swap.FetchesAhead() {
 		item.FetchStage = Stage{"restore", name}
+		item.InstallsConcurrently = true
 	}
 	return item
 }
 
-// StartReplaced starts the databases that RollBack has replaced and kept. Visitors need not wait for that.
-func StartReplaced(ctx context.Context, j Job, c *checkpointpb.Checkpoint) (err error) {
+// SettleReplaced starts the databases that RollBack has replaced and kept, and stops those that only a backup needs.
+// Visitors need not wait for that.
+func SettleReplaced(ctx context.Context, j Job, c *checkpointpb.Checkpoint) error {
+	err := databases.StopReplaced(ctx, Databases(j))
 	for _, saved := range c.GetDatabases() {
 		if !engines.TraitsOf(saved.GetRecord()).Snapshots {
 			err = errors.Join(err, databases.StartReplaced(ctx, Databases(j), saved.GetName()))

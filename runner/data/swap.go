@@ -64,6 +64,8 @@ type Item struct {
 	// Concurrent lets the steps run beside those of other items. Databases take turns instead, because each chooses an
 	// address in the workspace's network.
 	Concurrent bool
+	// InstallsConcurrently is like Concurrent, for Install alone. It is for a database that Fetch has given its address.
+	InstallsConcurrently bool
 }
 
 // Frame calls install while the apps are stopped, or returns an error.
@@ -88,10 +90,12 @@ type Driver struct {
 // Run fetches all items, installs them in the frame, and discards them whatever has happened. Nothing is installed unless
 // everything was fetched.
 func (d Driver) Run(ctx context.Context, frame Frame) error {
-	err := d.each(func(i Item) error { return d.step(ctx, i.FetchStage, i.Fetch) })
+	fetchesBeside := func(i Item) bool { return i.Concurrent }
+	installsBeside := func(i Item) bool { return i.Concurrent || i.InstallsConcurrently }
+	err := d.each(fetchesBeside, func(i Item) error { return d.step(ctx, i.FetchStage, i.Fetch) })
 	if err == nil {
 		err = frame(ctx, func(ctx context.Context) error {
-			return d.each(func(i Item) error { return d.step(ctx, i.InstallStage, i.Install) })
+			return d.each(installsBeside, func(i Item) error { return d.step(ctx, i.InstallStage, i.Install) })
 		})
 	}
 	for _, item := range d.Items {
@@ -123,12 +127,12 @@ func (d Driver) step(ctx context.Context, stage Stage, do func(context.Context) 
 }
 
 // each takes a step for all items, and returns when none is running.
-func (d Driver) each(step func(Item) error) error {
+func (d Driver) each(isConcurrent func(Item) bool, step func(Item) error) error {
 	failures := make([]error, len(d.Items))
 	slots := make(chan struct{}, parallelSwaps)
 	var running task.WaitGroup
 	for i, item := range d.Items {
-		if !item.Concurrent {
+		if !isConcurrent(item) {
 			continue
 		}
 		running.Go(func() {
@@ -140,7 +144,7 @@ func (d Driver) each(step func(Item) error) error {
 		})
 	}
 	for i, item := range d.Items {
-		if item.Concurrent {
+		if isConcurrent(item) {
 			continue
 		}
 		failures[i] = step(item)

@@ -196,7 +196,7 @@ func rollBack(w *world) func() error {
 				undo := w.checkpoint(j.Fence.GetJobId(), had[0])
 				err := w.stopApps(ctx, install)
 				if err == nil {
-					return data.StartReplaced(ctx, j, c)
+					return data.SettleReplaced(ctx, j, c)
 				}
 				if failure := data.Revert(ctx, j, undo, undo.GetJobId()); failure != nil {
 					unreverted = undo

@@ -157,7 +157,7 @@ func (t *target) awaitHealthy(ctx context.Context) (*databasepb.Status, error) {
 // to another server must not be taken for down. After staleLimit, it stops waiting for a member that still reports but
 // has not connected.
 func (t *target) awaitConfirmed(ctx context.Context) (*databasepb.Status, error) {
-	if t.db.GetRename().GetPending() { // this job has just stopped all members, and apps are waiting
+	if t.db.GetRename().GetPending() { // apps are waiting, and this job may have just stopped all members
 		return t.Find(ctx, t.db.Name())
 	}
 	begin := time.Now()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
+	"time"
 
 	"waypoint/api/backuppb"
 	"waypoint/api/checkpointpb"
@@ -11,6 +13,7 @@ import (
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/api/workspacepb"
+	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/errs"
 )
@@ -149,7 +152,20 @@ func (r BackupRestore) finish(ctx context.Context, t *target) (string, error) {
 	case spec.GetOrigin().GetAt() == nil:
 		return "restored to its newest saved change: " + status.GetSummary(), err
 	}
-	return "restored: " + status.GetSummary(), err
+	return t.describeOrigin(ctx, status) + ": " + status.GetSummary(), err
+}
+
+// describeOrigin says to which time a database was restored. Only the member of Redis knows which backup it has read.
+func (t *target) describeOrigin(ctx context.Context, status *databasepb.Status) string {
+	if !t.engine.Traits().Snapshots {
+		return "restored to " + t.db.GetSpec().GetOrigin().GetAt().AsTime().Format(time.DateTime+" MST")
+	}
+	said, err := t.ask(ctx, status, nil, database.ActionRestored)
+	if err != nil { // After a failover, the primary has no such note.
+		return "restored"
+	}
+	backup, _, _ := strings.Cut(said, ",")
+	return backup
 }
 
 // Install puts the fetched database in the place of the present one, which is kept under another name. No app may run.

@@ -221,7 +221,7 @@ func (t *target) start(ctx context.Context, list ...*databasepb.Member) error {
 		}
 		names = append(names, m.GetName())
 	}
-	wait := &startWait{before: before, names: names, appsWait: t.db.GetRename().GetPending()}
+	wait := &startWait{before: before, names: names, appsWait: t.db.GetRename().GetPending() || t.db.IsFormer()}
 	status, err := t.await(ctx, strings.Join(names, " and ")+" can serve", names, func(s *databasepb.Status) bool {
 		return wait.isOver(s, time.Now())
 	})

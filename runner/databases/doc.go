@@ -25,5 +25,6 @@
 //     step needs no runner.
 //
 // When a copy replaces a database, the calls are Job.Replace, fsm.databaseReplace, target.renameAndConverge and
-// runner/databases/containers.Database.ClaimAddress, in this order.
+// runner/databases/containers.Database.ClaimAddress, in this order. In a swarm, the members of the copy keep running,
+// and only the proxies are replaced: see target.switchProxies.
 package databases

@@ -27,12 +27,15 @@ func (t *target) renameAndConverge(ctx context.Context) (*databasepb.Status, err
 	if !t.db.GetRename().GetPending() {
 		return t.converge(ctx)
 	}
+	if t.mayKeepMembers(ctx) {
+		return t.switchProxies(ctx)
+	}
 	// If the password can be set before the restart, apps never meet the previous password. It is set again after the
 	// restart, where a failure counts.
 	if status, err := t.Find(ctx, t.db.Name()); err == nil {
 		_ = t.setPassword(ctx, status)
 	}
-	if err := t.stopRenamed(ctx); err != nil {
+	if err := t.stopRenamed(ctx, (*target).stop); err != nil {
 		return nil, err
 	}
 	status, err := t.converge(ctx)
@@ -53,6 +56,51 @@ func (t *target) renameAndConverge(ctx context.Context) (*databasepb.Status, err
 	if err := t.scheduleAbsent(ctx); err != nil {
 		return nil, err
 	}
+	return t.finishRename(ctx)
+}
+
+// mayKeepMembers reports whether a renamed database needs only new proxies. If so, its members have the apps' password.
+// Outside of a swarm, the name and the port belong to the member's own container.
+func (t *target) mayKeepMembers(ctx context.Context) bool {
+	if t.pool.Swarm == "" || !t.isHere() {
+		return false
+	}
+	status, err := t.Find(ctx, t.db.Name())
+	if err != nil || len(serving(status)) < len(status.GetMembers()) {
+		return false
+	}
+	missing, outdated, err := t.differences(ctx)
+	if err != nil || len(missing)+len(outdated) > 0 {
+		return false
+	}
+
+	// Servers before release 0.7 give the members a script without this action.
+	_, err = t.ask(ctx, status, strings.NewReader(t.secrets.GetPassword()+"\n"), database.ActionAdmit)
+	return err == nil
+}
+
+// switchProxies leads the apps to the running members of a renamed database.
+func (t *target) switchProxies(ctx context.Context) (*databasepb.Status, error) {
+	if err := t.stopRenamed(ctx, (*target).stopProxies); err != nil {
+		return nil, err
+	}
+
+	t.printf("switch the clients of %s", t.db.Name())
+	if err := t.startProxy(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.containers().AwaitProxies(ctx); err != nil {
+		return nil, err
+	}
+
+	// An interrupted job may have left writes that wait for no replica.
+	if _, err := t.synchronize(ctx); err != nil {
+		return nil, err
+	}
+	return t.finishRename(ctx)
+}
+
+func (t *target) finishRename(ctx context.Context) (*databasepb.Status, error) {
 	t.db.Rename.Pending = false
 	if err := t.record(ctx, false); err != nil {
 		return nil, err
@@ -79,33 +127,57 @@ func (t *target) setPassword(ctx context.Context, status *databasepb.Status) err
 	return err
 }
 
-// stopRenamed stops all databases of the workspace whose containers may have a previous name or port, and gives
-// each the address in its record. Then no two databases can answer under one name.
-func (j *Job) stopRenamed(ctx context.Context) error {
-	all, err := j.list(ctx)
+// stopRenamed calls stop for the databases whose containers may have this one's name or port under a previous name of
+// theirs, and for this one. Then no two databases can answer under one name.
+func (t *target) stopRenamed(ctx context.Context, stop func(*target, context.Context) error) error {
+	all, err := t.list(ctx)
 	if err != nil {
 		return err
 	}
 	for _, status := range all {
-		if !status.GetDatabase().GetRename().GetPending() {
+		db := status.GetDatabase()
+		if !db.GetRename().GetPending() || isOfOtherPair(db, t.db, all) {
 			continue
 		}
-		t, err := j.open(ctx, status.GetDatabase().Name())
+		renamed, err := t.open(ctx, db.Name())
 		if err != nil {
 			return err
 		}
-		if err := t.stop(ctx); err != nil {
-			return fmt.Errorf("stop %s: %w", t.db.Name(), err)
+		if err := stop(renamed, ctx); err != nil {
+			return fmt.Errorf("stop %s: %w", db.Name(), err)
 		}
 	}
 	return nil
 }
 
+// isOfOtherPair reports whether a database has, or has last had, the name of one that apps use beside own. A restore
+// replaces all of those at the same time, and each replacement must leave the others alone.
+func isOfOtherPair(db, own *databasepb.Database, all []*databasepb.Status) bool {
+	if db.GetId() == own.GetId() || db.GetId() == own.GetRename().GetPartnerId() {
+		return false
+	}
+	inUse := db
+	if db.IsFormer() {
+		inUse = withName(all, db.GetRename().GetPreviousName()).GetDatabase()
+	}
+	return inUse != nil && !inUse.IsFormer() && inUse.GetId() != own.GetId()
+}
+
+// stopProxies is like stop, but leaves the members of a database in this swarm running. No app can reach those.
+func (t *target) stopProxies(ctx context.Context) error {
+	if !t.isHere() {
+		return t.stop(ctx)
+	}
+	if err := t.containers().StopOldProxies(ctx); err != nil {
+		return err
+	}
+	return t.claimAddress(ctx)
+}
+
 // stop removes the containers of a database that this engine reaches, and claims its address.
 func (t *target) stop(ctx context.Context) error {
-	p := t.db.GetSpec().GetPlacement()
 	var members []string
-	for _, m := range p.GetMembers() {
+	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
 		members = append(members, m.GetName())
 	}
 	if t.wasRunning {
@@ -114,10 +186,16 @@ func (t *target) stop(ctx context.Context) error {
 	if err := t.containers().Stop(ctx, members); err != nil {
 		return err
 	}
-	if p.GetProxyIp() == "" || !t.isHere() {
+	return t.claimAddress(ctx)
+}
+
+// claimAddress gives a database the address in its record.
+func (t *target) claimAddress(ctx context.Context) error {
+	addr := t.db.GetSpec().GetPlacement().GetProxyIp()
+	if addr == "" || !t.isHere() {
 		return nil
 	}
-	return t.containers().ClaimAddress(ctx, p.GetProxyIp())
+	return t.containers().ClaimAddress(ctx, addr)
 }
 
 // checkNotReplacing refuses to destroy a database in the middle of a replacement: the database may still hold its

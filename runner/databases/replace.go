@@ -224,8 +224,8 @@ func openStarted(ctx context.Context, j *Job, name string) (*target, error) {
 // may be damaged or lost, so a failure is only reported.
 func (j *Job) startFormer(ctx context.Context, name string) {
 	t, err := j.open(ctx, name)
-	if err == nil && t.db.IsStopped() && t.status.GetHealthy() { // Servers before release 0.6 would report it as down.
-		j.printf(`%s stays stopped until you need it, as with "waypoint database connect %[1]s"`, name)
+	if err == nil && t.staysStopped() {
+		j.printf(`%s is stopped until you need it, as with "waypoint database connect %[1]s"`, name)
 		return
 	}
 	if err == nil && !t.isHere() {
@@ -240,4 +240,27 @@ func (j *Job) startFormer(ctx context.Context, name string) {
 	if err != nil {
 		j.printf("%s has its data, but does not run; repeat the command to try again: %v", name, err)
 	}
+}
+
+// staysStopped reports whether only the backup before a restore needs the database. Servers before release 0.6 would
+// report it as down.
+func (t *target) staysStopped() bool { return t.db.IsStopped() && t.status.GetHealthy() }
+
+// StopReplaced stops the members of the databases that restores have replaced. Visitors need not wait for that, because
+// these databases have lost their proxies.
+func StopReplaced(ctx context.Context, j *Job) error {
+	list, err := j.list(ctx)
+	for _, status := range list {
+		if !status.GetDatabase().IsStopped() || !status.Running() {
+			continue
+		}
+		t, err := j.open(ctx, status.GetDatabase().Name())
+		if err == nil && t.staysStopped() {
+			err = t.stop(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("stop the replaced database %s: %w", status.GetDatabase().Name(), err)
+		}
+	}
+	return err
 }

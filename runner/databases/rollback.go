@@ -61,8 +61,16 @@ func (r Rollback) Fetch(ctx context.Context) (string, error) {
 	if err := r.Job.destroyAll(ctx, isOfLostJob); err != nil {
 		return "", err
 	}
-	_, err := r.provideSpare(ctx)
-	return "ready to take the database's place", err
+	t, err := r.provideSpare(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	// Install can start the replicas too, but then visitors wait while these copy the data.
+	if _, err := t.convergeMembers(ctx); err != nil && ctx.Err() == nil {
+		t.printf("Warning: the replicas start only when the database is replaced: %v", err)
+	}
+	return "ready to take the database's place", ctx.Err()
 }
 
 // Install puts the restored database in the place of the present one, unless that has the data of the checkpoint.
@@ -128,8 +136,8 @@ func (r Rollback) isUnchanged(ctx context.Context, present *target) bool {
 	return err == nil
 }
 
-// replace puts a restored database in the place of the present one, and returns it. Visitors wait, so its replicas and
-// proxies start only once, under the final name.
+// replace puts a restored database in the place of the present one, and returns it. Visitors wait, so its proxies start
+// only once, under the final name.
 func (r Rollback) replace(ctx context.Context, present *target) (*target, error) {
 	t, err := r.provideSpare(ctx)
 	if err != nil {

@@ -156,9 +156,11 @@ func (d *Database) pendingProxies(ctx context.Context, e *engine.Engine) (hosts 
 func runs(t swarm.Task) bool { return t.Status.State == swarm.TaskStateRunning }
 
 func (d *Database) proxyRemedy() string {
-	service := d.name(d.App.Name + "-proxy")
-	return fmt.Sprintf(`apps there cannot reach the database; see "docker service ps --no-trunc %s"`, service)
+	return fmt.Sprintf(`apps there cannot reach the database; see "docker service ps --no-trunc %s"`, d.proxyName())
 }
+
+// proxyName returns the name of the proxies' service, which follows the name of the database.
+func (d *Database) proxyName() string { return d.name(d.App.Name + "-proxy") }
 
 // reserveAddress returns an address of the project's network that the swarm gives to nothing else: the virtual address
 // of a service without tasks.

@@ -35,6 +35,23 @@ func (d *Database) Stop(ctx context.Context, members []string) error {
 	return engine.Each(members, func(name string) error { return engine.RemoveAll(ctx, e, d.memberLabels(name)) })
 }
 
+// StopOldProxies removes the proxies that run under an earlier name of the database, which cuts the connections of
+// apps. The members go on.
+func (d *Database) StopOldProxies(ctx context.Context) error {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+
+	labels := d.memberLabels("proxy")
+	found, err := e.Services(ctx, labels)
+	if err != nil || len(found) == 0 || found[0].Spec.Name == d.proxyName() {
+		return err
+	}
+	return engine.RemoveAll(ctx, e, labels)
+}
+
 // ClaimAddress makes an address that StartProxy has reserved for any database of the workspace belong to this database.
 // Apps have the address in their /etc/hosts, and a swarm keeps an address only while its service exists. So the service
 // stays, and only its labels change.
