@@ -72,6 +72,11 @@ func listVersions(ctx context.Context, env *cli.Env, conn *cli.Connection, scope
 		if found.GetSince() != nil {
 			hint = "The journal has no change of that path since " + prepare.LocalTime(found.GetSince().AsTime(), env.Now()) + "."
 		}
+		if since := found.GetSearchedSince(); since != nil {
+			hint = "That path has not changed since " + prepare.LocalTime(since.AsTime(), env.Now()) + "."
+			fmt.Fprintf(env.Stderr, "The search has ended at its limit of downloads. To go on, add -at=%s.\n",
+				backup.TimeFlag(since.AsTime()))
+		}
 		hint += ` Look into its backups with "waypoint volume ls -at".`
 		return conn.Show(env, found, output.TableOrHint(versionsTable(found, env.Now()), hint))
 	})

@@ -647,7 +647,10 @@ type Versions struct {
 	// more is true if older ones may be left out.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// since is the time at which the journal begins. It is unset if there is none.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	// searched_since is set if the search has ended early, because it would have downloaded too much. Changes up to that
+	// time are left out. Since release 0.7.
+	SearchedSince *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=searched_since,json=searchedSince,proto3" json:"searched_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +702,13 @@ func (x *Versions) GetMore() bool {
 func (x *Versions) GetSince() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Since
+	}
+	return nil
+}
+
+func (x *Versions) GetSearchedSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SearchedSince
 	}
 	return nil
 }
@@ -809,11 +819,12 @@ const file_api_journalpb_service_proto_rawDesc = "" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x19\n" +
 	"\x04path\x18\x04 \x01(\tB\x05\xf8\xe0\x18\x80 R\x04path\x120\n" +
-	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\x87\x01\n" +
+	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xca\x01\n" +
 	"\bVersions\x125\n" +
 	"\bversions\x18\x01 \x03(\v2\x19.waypoint.journal.VersionR\bversions\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x120\n" +
-	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa0\x01\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12A\n" +
+	"\x0esearched_since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\rsearchedSince\"\xa0\x01\n" +
 	"\aVersion\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x122\n" +
 	"\x06before\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x125\n" +
@@ -877,24 +888,25 @@ var file_api_journalpb_service_proto_depIdxs = []int32{
 	12, // 12: waypoint.journal.VersionsRequest.until:type_name -> google.protobuf.Timestamp
 	11, // 13: waypoint.journal.Versions.versions:type_name -> waypoint.journal.Version
 	12, // 14: waypoint.journal.Versions.since:type_name -> google.protobuf.Timestamp
-	12, // 15: waypoint.journal.Version.at:type_name -> google.protobuf.Timestamp
-	12, // 16: waypoint.journal.Version.before:type_name -> google.protobuf.Timestamp
-	14, // 17: waypoint.journal.Version.kind:type_name -> waypoint.journal.PathChange.Kind
-	0,  // 18: waypoint.journal.JournalService.Find:input_type -> waypoint.journal.FindRequest
-	5,  // 19: waypoint.journal.JournalService.GetTimeline:input_type -> waypoint.journal.TimelineRequest
-	9,  // 20: waypoint.journal.JournalService.ListVersions:input_type -> waypoint.journal.VersionsRequest
-	1,  // 21: waypoint.journal.JournalService.FindForJob:input_type -> waypoint.journal.FindForJobRequest
-	3,  // 22: waypoint.journal.JournalService.Read:input_type -> waypoint.journal.ReadRequest
-	2,  // 23: waypoint.journal.JournalService.Find:output_type -> waypoint.journal.Found
-	6,  // 24: waypoint.journal.JournalService.GetTimeline:output_type -> waypoint.journal.Timeline
-	10, // 25: waypoint.journal.JournalService.ListVersions:output_type -> waypoint.journal.Versions
-	2,  // 26: waypoint.journal.JournalService.FindForJob:output_type -> waypoint.journal.Found
-	4,  // 27: waypoint.journal.JournalService.Read:output_type -> waypoint.journal.ReadResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 15: waypoint.journal.Versions.searched_since:type_name -> google.protobuf.Timestamp
+	12, // 16: waypoint.journal.Version.at:type_name -> google.protobuf.Timestamp
+	12, // 17: waypoint.journal.Version.before:type_name -> google.protobuf.Timestamp
+	14, // 18: waypoint.journal.Version.kind:type_name -> waypoint.journal.PathChange.Kind
+	0,  // 19: waypoint.journal.JournalService.Find:input_type -> waypoint.journal.FindRequest
+	5,  // 20: waypoint.journal.JournalService.GetTimeline:input_type -> waypoint.journal.TimelineRequest
+	9,  // 21: waypoint.journal.JournalService.ListVersions:input_type -> waypoint.journal.VersionsRequest
+	1,  // 22: waypoint.journal.JournalService.FindForJob:input_type -> waypoint.journal.FindForJobRequest
+	3,  // 23: waypoint.journal.JournalService.Read:input_type -> waypoint.journal.ReadRequest
+	2,  // 24: waypoint.journal.JournalService.Find:output_type -> waypoint.journal.Found
+	6,  // 25: waypoint.journal.JournalService.GetTimeline:output_type -> waypoint.journal.Timeline
+	10, // 26: waypoint.journal.JournalService.ListVersions:output_type -> waypoint.journal.Versions
+	2,  // 27: waypoint.journal.JournalService.FindForJob:output_type -> waypoint.journal.Found
+	4,  // 28: waypoint.journal.JournalService.Read:output_type -> waypoint.journal.ReadResponse
+	24, // [24:29] is the sub-list for method output_type
+	19, // [19:24] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_api_journalpb_service_proto_init() }

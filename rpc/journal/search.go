@@ -60,7 +60,7 @@ func (s *Service) searchAmong(
 		found.Limit = "the journal was interrupted then, and has begun anew with a later backup"
 	}
 	if chain.Gap != "" && found.GetLimit() == "" {
-		found.Limit = "it was interrupted then: " + chain.Gap
+		found.Limit = "it was interrupted then: " + pastGap(chain.Gap)
 	}
 	trouble := state.JournalTrouble(tx, state.WorkspaceOf(base))
 	if trouble.GetProblem() != "" && until.After(trouble.GetStalledAt().AsTime()) && found.GetLimit() == "" {

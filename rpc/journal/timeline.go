@@ -3,7 +3,9 @@ package journal
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -15,6 +17,7 @@ import (
 	"waypoint/fsm/state"
 	"waypoint/internal/access"
 	"waypoint/internal/bucket/journal"
+	"waypoint/internal/clock"
 	"waypoint/internal/filetree"
 	"waypoint/rpc/call"
 )
@@ -27,12 +30,15 @@ const (
 	manyChanged = 100
 	// maxListed bounds each list of an answer.
 	maxListed = 100
+	// searchBudget is how many bytes of entries the search for one path may download.
+	searchBudget = 64 << 20
 )
 
 // eachStep visits the entries of a workspace up to a time, newest first, until visit returns false or an error. It returns the
-// time of the first base, or nil.
+// time of the first base, or nil. The budget may be nil.
 func (s *Service) eachStep(
-	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, until time.Time, visit func(journal.Journal, journal.Step) (bool, error),
+	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, until time.Time, budget *journal.Budget,
+	visit func(journal.Step) (bool, error),
 ) (*timestamppb.Timestamp, error) {
 	bases := slices.DeleteFunc(visibleAround(ctx, tx, ref, until), func(c *checkpointpb.Checkpoint) bool { return c.GetJournal() == nil })
 	if len(bases) == 0 {
@@ -47,11 +53,15 @@ func (s *Service) eachStep(
 		if err != nil {
 			return nil, err
 		}
+		j.Budget = budget
 		segment, _ := journal.ParseSegment(first.GetJournal().GetSegment()) // The leader has made the name.
 		for step, err := range j.Steps(ctx, segment, ownUntil(tx, first, until)) {
 			goesOn := true
 			if err == nil && step.Previous != (journal.Name{}) { // Nothing from before the first entry can be restored.
-				goesOn, err = visit(j, step)
+				goesOn, err = visit(step)
+			}
+			if errors.Is(err, journal.ErrBudget) {
+				return since, err
 			}
 			if err != nil || !goesOn {
 				return since, unreadable(err)
@@ -82,7 +92,7 @@ func (s *Service) GetTimeline(ctx context.Context, req *journalpb.TimelineReques
 		t.Gaps = []*journalpb.Gap{{Since: trouble.GetStalledAt(), Reason: trouble.GetProblem()}}
 	}
 	var later []*journalpb.Mark
-	t.Since, err = s.eachStep(ctx, tx, ref, journal.Forever(), func(_ journal.Journal, step journal.Step) (bool, error) {
+	t.Since, err = s.eachStep(ctx, tx, ref, journal.Forever(), nil, func(step journal.Step) (bool, error) {
 		t.Until = cmp.Or(t.GetUntil(), timestamppb.New(step.Name.Time()))
 		if gap := gapBefore(step); gap != nil && len(t.GetGaps()) < maxListed {
 			t.Gaps = append(t.Gaps, gap)
@@ -103,11 +113,22 @@ func gapBefore(step journal.Step) *journalpb.Gap {
 	case step.GetParent() != step.Previous.String():
 		gap.Reason = "an object is missing or damaged, so there is no point until the next backup"
 	case step.GetGap() != "" && step.GetGapSince().AsTime().Before(step.Name.Time()):
-		gap.Since, gap.Reason = step.GetGapSince(), step.GetGap()
+		gap.Since, gap.Reason = step.GetGapSince(), pastGap(step.GetGap())
 	default:
 		return nil
 	}
 	return gap
+}
+
+// pastGap rewords what an entry has noted of a gap. That is the error of the moment, whose advice no longer applies.
+func pastGap(noted string) string {
+	for _, advice := range []string{`"waypoint `, "try again"} {
+		before, _, hasAdvice := strings.Cut(noted, advice)
+		if clause := max(strings.LastIndex(before, ": "), strings.LastIndex(before, "; ")); hasAdvice && clause > 0 {
+			noted = noted[:clause]
+		}
+	}
+	return strings.NewReplacer(" is being ", " was being ", " is ", " was ").Replace(noted)
 }
 
 // addMarks returns the marks of a step. It extends those of the next step, so that a long deletion has one mark.
@@ -151,26 +172,39 @@ func (s *Service) ListVersions(ctx context.Context, req *journalpb.VersionsReque
 	return s.versions(ctx, tx, ref, until, req.GetVolume(), name, maxListed)
 }
 
-// LastVersion returns the last change of a clean path. It returns nil if there is none, or if the caller may not read files.
-func (s *Service) LastVersion(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume, name string) (*journalpb.Version, error) {
+// LastVersion returns at most one change of a clean path, the last one. It returns nil if the caller may not read files.
+func (s *Service) LastVersion(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume, name string) (*journalpb.Versions, error) {
 	if call.From(ctx).Scope.Check(policypb.Right_RIGHT_EXEC, access.Object{Project: ref.Project, Workspace: ref.Workspace}) != nil {
 		return nil, nil
 	}
-	found, err := s.versions(ctx, tx, ref, journal.Forever(), volume, name, 1)
-	return cmp.Or(found.GetVersions()...), err
+	return s.versions(ctx, tx, ref, journal.Forever(), volume, name, 1)
 }
 
 func (s *Service) versions(
 	ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, until time.Time, volume, name string, limit int,
 ) (_ *journalpb.Versions, err error) {
 	found := &journalpb.Versions{}
-	found.Since, err = s.eachStep(ctx, tx, ref, until, func(j journal.Journal, step journal.Step) (bool, error) {
-		kind, err := j.ChangeAt(ctx, step, volume, name)
+	unsearched := clock.Now() // the newest time whose changes are still unknown
+	if until.Before(unsearched) {
+		unsearched = until
+	}
+
+	found.Since, err = s.eachStep(ctx, tx, ref, until, &journal.Budget{Bytes: searchBudget}, func(step journal.Step) (bool, error) {
+		kind, err := step.ChangeAt(ctx, volume, name)
+		if err != nil {
+			unsearched = step.Name.Time()
+			return false, err
+		}
+		unsearched = step.Previous.Time()
 		if kind != journalpb.PathChange_KIND_UNSPECIFIED {
 			found.Versions = append(found.Versions, &journalpb.Version{At: timestamppb.New(step.Name.Time()), Before: before(step), Kind: kind})
 		}
 		found.More = len(found.GetVersions()) == limit
-		return !found.GetMore(), err
+		return !found.GetMore(), nil
 	})
+	if errors.Is(err, journal.ErrBudget) {
+		found.More, found.SearchedSince = true, timestamppb.New(unsearched)
+		return found, nil
+	}
 	return found, err
 }

@@ -17,6 +17,8 @@ import (
 
 const (
 	indexSuffix = ".index"
+	// shortUpload is how long an index or a list of paths may take. The journal must go on without them.
+	shortUpload = 5 * time.Second
 	// An index is written when the entries that none has reach this number, or these bytes. Readers download those entries.
 	maxUnindexed      = 120
 	maxUnindexedBytes = 16 << 20
@@ -38,13 +40,13 @@ type Indexer struct {
 func (x *Indexer) Write(
 	ctx context.Context, j Journal, e Entry, stream func(*journalpb.Volume, io.Writer) error,
 ) (objects, bytes uint64, err error) {
-	summary := newSummary(e)
+	var changes []*journalpb.Changes
 	bytes, err = j.Write(ctx, e, func(v *journalpb.Volume, w io.Writer) error {
 		copied, copying := io.Pipe()
 		var reading task.WaitGroup
 		reading.Go(func() {
 			defer func() { _, _ = io.Copy(io.Discard, copied) }()
-			summary.Volumes = append(summary.Volumes, summarize(v, copied))
+			changes = append(changes, changesOf(v, copied))
 		})
 		err := stream(v, io.MultiWriter(w, copying))
 		copying.Close()
@@ -55,6 +57,10 @@ func (x *Indexer) Write(
 		return 0, 0, err
 	}
 	objects = 1
+	summary := newSummary(e, changes)
+	if isShortened(summary) {
+		objects += j.writePaths(ctx, e, changes)
+	}
 	if e.Name.Segment != x.last.Segment {
 		objects += x.flush(ctx, j)
 	}
@@ -69,12 +75,11 @@ func (x *Indexer) Write(
 
 // flush makes one short attempt to write an index, unless the entries are as quickly read. It returns 1 if it has succeeded.
 func (x *Indexer) flush(ctx context.Context, j Journal) uint64 {
-	const limit = 5 * time.Second
 	defer func() { *x = Indexer{} }()
 	if len(x.pending.GetSummaries()) <= 2 && x.bytes <= smallObject {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, shortUpload)
 	defer cancel()
 	if _, err := j.write(ctx, indexName(x.last.String()+indexSuffix), x.pending, nil); err != nil {
 		return 0
@@ -82,15 +87,25 @@ func (x *Indexer) flush(ctx context.Context, j Journal) uint64 {
 	return 1
 }
 
-func newSummary(e Entry) *journalpb.Summary {
-	return &journalpb.Summary{Entry: e.Name.String(), Parent: e.GetParent(), Gap: e.GetGap(), GapSince: e.GetGapSince()}
+// newSummary returns the summary of an entry with all of these changes.
+func newSummary(e Entry, changes []*journalpb.Changes) *journalpb.Summary {
+	summary := &journalpb.Summary{Entry: e.Name.String(), Parent: e.GetParent(), Gap: e.GetGap(), GapSince: e.GetGapSince()}
+	for _, all := range changes {
+		listed := proto.CloneOf(all)
+		shortenChanges(listed)
+		summary.Volumes = append(summary.Volumes, listed)
+	}
+	return summary
 }
 
-// summarize lists what it can read of a stream. Whether that is sound, its entry's signature and its replay decide.
-func summarize(v *journalpb.Volume, stream io.Reader) *journalpb.Changes {
+func isShortened(s *journalpb.Summary) bool {
+	return slices.ContainsFunc(s.GetVolumes(), func(c *journalpb.Changes) bool { return len(c.GetMoreBelow()) > 0 })
+}
+
+// changesOf lists what it can read of a stream. Whether that is sound, its entry's signature and its replay decide.
+func changesOf(v *journalpb.Volume, stream io.Reader) *journalpb.Changes {
 	changes, _ := readChanges(stream)
 	changes.Volume = v.GetName()
-	shortenChanges(changes)
 	return changes
 }
 
@@ -100,9 +115,11 @@ type Step struct {
 	*journalpb.Summary
 	// Previous is the entry before it in the bucket. It is zero for the first one.
 	Previous Name
+
+	journal Journal // knows which objects the entry's segment has
 }
 
-// Steps yields the entries from a segment up to a time, newest first. It ends after an error.
+// Steps yields the entries from a segment up to a time, newest first. It ends after an error, which may be ErrBudget.
 func (j Journal) Steps(ctx context.Context, from Segment, until time.Time) iter.Seq2[Step, error] {
 	return func(yield func(Step, error) bool) {
 		names, err := j.list(ctx, from, until)
@@ -113,13 +130,17 @@ func (j Journal) Steps(ctx context.Context, from Segment, until time.Time) iter.
 		names = slices.DeleteFunc(names, func(n Name) bool { return n.Time().After(until) })
 		for end := len(names); end > 0; {
 			start := batchBefore(names[:end])
-			summaries, err := j.summaries(ctx, names[start:end])
+			summaries, unread, err := j.summaries(ctx, names[start:end])
 			if err != nil {
 				yield(Step{}, err)
 				return
 			}
 			for ; end > start; end-- {
-				step := Step{Name: names[end-1], Summary: summaries[names[end-1].String()]}
+				if names[end-1] == unread {
+					yield(Step{}, ErrBudget)
+					return
+				}
+				step := Step{Name: names[end-1], Summary: summaries[names[end-1].String()], journal: j}
 				if end > 1 {
 					step.Previous = names[end-2]
 				}
@@ -145,8 +166,9 @@ func batchBefore(names []Name) (start int) {
 	return start
 }
 
-// summaries returns those of some listed entries, by their names. It leaves out the damaged ones.
-func (j Journal) summaries(ctx context.Context, names []Name) (map[string]*journalpb.Summary, error) {
+// summaries returns those of some listed entries, by their names. It leaves out the damaged ones. Unless unread is zero, the
+// budget has not sufficed for that entry, and the earlier ones may be left out too.
+func (j Journal) summaries(ctx context.Context, names []Name) (_ map[string]*journalpb.Summary, unread Name, _ error) {
 	var mu sync.Mutex
 	found := map[string]*journalpb.Summary{}
 	add := func(err error, summaries ...*journalpb.Summary) error {
@@ -168,46 +190,25 @@ func (j Journal) summaries(ctx context.Context, names []Name) (map[string]*journ
 		return add(err, index.GetSummaries()...)
 	})
 	others := slices.DeleteFunc(slices.Clone(names), func(n Name) bool { return found[n.String()] != nil })
+	for i, name := range slices.Backward(others) {
+		if !j.hasPaths(name) && !j.Budget.spend(j.listed[name.String()].Size) {
+			others, unread = others[i+1:], name
+			break
+		}
+	}
 	for batch := range slices.Chunk(others, readAhead) {
 		if cmp.Or(failures...) != nil {
 			break
 		}
 		failures = j.Downloads.each(ctx, len(batch), func(i int) error {
-			var volumes []*journalpb.Changes
-			e, err := j.Read(ctx, batch[i], func(v *journalpb.Volume, stream io.Reader) error {
-				volumes = append(volumes, summarize(v, stream))
-				return nil
-			})
-			summary := newSummary(e)
-			summary.Volumes = volumes
+			e, changes, err := j.readPaths(ctx, batch[i])
+			if IsFault(err) {
+				e, changes, err = j.readChangesOfEntry(ctx, batch[i])
+			}
+			summary := newSummary(e, nil)
+			summary.Volumes = changes // All of them, so that ChangeAt need not download anything again.
 			return add(err, summary)
 		})
 	}
-	return found, cmp.Or(failures...)
-}
-
-// ChangeAt returns what a step has done to a clean path of a volume, or the zero value. It reads the entry if the summary
-// may have left that out.
-func (j Journal) ChangeAt(ctx context.Context, step Step, volume, name string) (kind journalpb.PathChange_Kind, err error) {
-	at := slices.IndexFunc(step.GetVolumes(), func(c *journalpb.Changes) bool { return c.GetVolume() == volume })
-	if at < 0 {
-		return 0, nil
-	}
-	listed := step.GetVolumes()[at]
-	kind = kindAt(listed, name)
-	below := string(listed.GetMoreBelow())
-	if kind != 0 || below == "" || !(isWithin(name, below) || isWithin(below, name)) {
-		return kind, nil
-	}
-	_, err = j.Read(ctx, step.Name, func(v *journalpb.Volume, stream io.Reader) error {
-		if v.GetName() == volume {
-			all, _ := readChanges(stream)
-			kind = kindAt(all, name)
-		}
-		return nil
-	})
-	if IsFault(err) {
-		return 0, nil
-	}
-	return kind, err
+	return found, unread, cmp.Or(failures...)
 }

@@ -10,7 +10,8 @@
 // the one before it. Such a series is a chain. An entry without a parent begins a new chain.
 //
 // A segment also has indexes, named like an entry with the suffix ".index". Each says which files a series of entries up to
-// that one has changed. They only save downloads: a reader gets the same from the entries that no index has.
+// that one has changed. They only save downloads: a reader gets the same from the entries that no index has. If an entry has
+// changed more files than an index lists, an object with the suffix ".paths" names them all.
 //
 // Many stores have no conditional writes, so an upload that was given up can still arrive. A writer therefore takes a
 // higher generation whenever it does not know the fate of the last upload, and readers prefer the higher generation.

@@ -48,6 +48,7 @@ type Journal struct {
 	// LargeLimit is how long the upload of an entry may take if that has more than SmallBytes.
 	LargeLimit time.Duration
 	Downloads  *Downloads // may be nil
+	Budget     *Budget    // limits Steps and their ChangeAt; may be nil
 
 	listed map[string]bucket.Object // what this call has listed, by the paths in the journal; it may be nil
 }
