@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/posener/complete"
@@ -12,6 +13,7 @@ import (
 	"waypoint/api/historypb"
 	"waypoint/client/prepare"
 	"waypoint/command/cli"
+	"waypoint/errs"
 )
 
 // restoreTimeLayout is how the time of a restore is shown.
@@ -43,6 +45,41 @@ func parseBackupTime(text string, now time.Time) (*timestamppb.Timestamp, error)
 	return t, nil
 }
 
+// listedAt returns the time that selects a volume's files in the backup which is listed with a whole second, or nil. The
+// files are recorded just after the backup's instant, and so perhaps in the next second.
+func listedAt(backups []*historypb.Backup, at *timestamppb.Timestamp, volume string) *timestamppb.Timestamp {
+	for _, b := range backups {
+		if read := readAt(b, volume); read != nil && at.GetNanos() == 0 && b.GetTakenAt().GetSeconds() == at.GetSeconds() {
+			return read
+		}
+	}
+	return nil
+}
+
+// readAt returns the time that selects the files of a volume in a backup, or nil if they cannot be read.
+func readAt(b *historypb.Backup, volume string) *timestamppb.Timestamp {
+	for _, v := range b.GetVolumes() {
+		if v.GetName() == volume {
+			return v.GetReadAt()
+		}
+	}
+	return nil
+}
+
+// timeOfBackup is readAt for the backup with an ID.
+func timeOfBackup(ctx context.Context, cc cli.Conn, sel *cli.Selection, id, volume string) (*timestamppb.Timestamp, error) {
+	backups, err := listHistory(ctx, cc, sel.Project, sel.Workspace)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range backups {
+		if read := readAt(b, volume); read != nil && strings.EqualFold(b.GetId(), id) {
+			return read, nil
+		}
+	}
+	return nil, errs.New(errs.NotFound, `there is no backup %s with files of volume %s: see "waypoint backup list"`, id, volume)
+}
+
 // timeOnBranch returns the time whose last backup a command reads for a request. That is earlier than the request's time
 // if a restore has discarded the backups in between.
 func timeOnBranch(
@@ -53,6 +90,10 @@ func timeOnBranch(
 		return nil, nil
 	}
 	backups, _ := listHistory(ctx, cc, sel.Project, sel.Workspace) // The job explains what is wrong, and old servers have no list.
+	if listed := listedAt(backups, at, strings.TrimSuffix(request.GetTarget(), ":")); listed != nil {
+		return listed, nil
+	}
+
 	last := slices.IndexFunc(backups, func(b *historypb.Backup) bool {
 		return b.GetRestoredTo() != nil && len(b.GetVolumes()) > 0 && b.GetTakenAt().GetSeconds() < at.GetSeconds()
 	})

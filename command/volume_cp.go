@@ -39,10 +39,11 @@ func volumeCpCommand() *cli.Command {
 	t.conn.Bulk = true
 	return &cli.Command{
 		Synopsis: "Copy files to or from a volume",
-		Args:     "SOURCE TARGET",
+		Args:     "[ID] SOURCE TARGET",
 		Help: `One argument is VOLUME:PATH. The other is a path on this machine, or "-" for a tar stream. As with
 "cp -a", if the target is a directory or ends with a slash, the source is copied into it, and DIR/. means the files in
-DIR. Modes, times and links are preserved.
+DIR. Modes, times and links are preserved. With -at, or with an ID from "waypoint backup list", a download reads that
+backup.
 
 An uploaded file gets the owner of the file that it replaces, or else the owner of its directory. If that owner is
 root, as in a new volume, the file keeps its numeric owner instead. A download preserves owners only if you are root,
@@ -104,6 +105,9 @@ func cutVolume(arg string) (volume, path string, ok bool) {
 }
 
 func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err error) {
+	if args, err = t.cutBackupID(args, 2); err != nil {
+		return err
+	}
 	if len(args) != 2 || args[0] == "" || args[1] == "" {
 		return cli.Usagef("name a source and a target, such as: photo.jpg uploads:/2026/")
 	}
@@ -118,8 +122,8 @@ func (t *fileTransfer) parse(env *cli.Env, args []string, owner string) (err err
 	switch {
 	case downloads == t.uploads:
 		return cli.Usagef("exactly one argument must be VOLUME:PATH; write ./NAME for a local file with a colon")
-	case t.uploads && t.at != "":
-		return cli.Usagef("-at is for downloads: a backup cannot be changed")
+	case t.uploads && t.at+t.backupID != "":
+		return cli.Usagef("-at is for downloads, and so is an ID: a backup cannot be changed")
 	case downloads && (t.replaces || owner != ""):
 		return cli.Usagef("-replace and -owner are for uploads")
 	case t.replaces && path.Clean(inVolume) != "/":

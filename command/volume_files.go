@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/posener/complete"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
 	"waypoint/api/historypb"
@@ -32,7 +33,29 @@ agent" runs there, or you run this command on that machine.`
 // filesFlags holds the flags of the commands about the files of a volume.
 type filesFlags struct {
 	*jobFlags
-	at string
+	at       string
+	backupID string
+}
+
+// cutBackupID takes the ID of a backup from before some further arguments, and returns those.
+func (opts *filesFlags) cutBackupID(args []string, further int) ([]string, error) {
+	if len(args) != further+1 || !isBackupID(args[0]) {
+		return args, nil
+	}
+	if opts.at != "" {
+		return nil, cli.Usagef("name one backup: by its ID, or with -at")
+	}
+	opts.backupID = args[0]
+	return args[1:], nil
+}
+
+// readTime returns the time that selects the backup of the ID or of -at. It is nil for the present files.
+func (opts *filesFlags) readTime(ctx context.Context, env *cli.Env, cc cli.Conn, o files.Options) (*timestamppb.Timestamp, error) {
+	sel := &cli.Selection{Project: o.Project, Workspace: o.Workspace}
+	if opts.backupID != "" {
+		return timeOfBackup(ctx, cc, sel, opts.backupID, o.Volume)
+	}
+	return timeOnBranch(ctx, env, cc, sel, &historypb.PlanRequest{At: o.At, Target: o.Volume + ":"})
 }
 
 func (opts *filesFlags) addAt(f *cli.Flags) {
@@ -65,8 +88,7 @@ func (opts *filesFlags) use(
 	if err != nil {
 		return err
 	}
-	sel := &cli.Selection{Project: o.Project, Workspace: o.Workspace}
-	at, err := timeOnBranch(ctx, env, cc, sel, &historypb.PlanRequest{At: o.At, Target: o.Volume + ":"})
+	at, err := opts.readTime(ctx, env, cc, o)
 	if err != nil {
 		return err
 	}
@@ -115,19 +137,25 @@ func volumeLsCommand() *cli.Command {
 	opts.conn = list.conn
 	return &cli.Command{
 		Synopsis: "List the files of a volume",
-		Args:     "[VOLUME[:PATH]]",
-		Help: `The list shows each file's mode, owner, size in bytes, modification time and name. Without an argument,
-the command is the same as "waypoint volume list".
+		Args:     "[ID] [VOLUME[:PATH]]",
+		Help: `The list shows each file's mode, owner, size in bytes, modification time and name. With -at, or with
+an ID from "waypoint backup list", it shows the files of that backup. To list the volumes themselves, use
+"waypoint volume list", which is the same as this command without an argument.
 
 ` + volumeFilesHelp,
 		Examples: `waypoint volume ls uploads
 			waypoint volume ls -at=10:30 uploads:/2026
+			waypoint volume ls 01JN3Q8Z5T2W7C9XKD4M6RBVEA uploads
 			waypoint volume ls -recursive -json uploads`,
 		Flags:    f,
 		Complete: f.FromCluster(volumeRoots),
 		Run: func(ctx context.Context, env *cli.Env, args []string) error {
 			if len(args) == 0 && opts.at == "" && !recursive {
 				return runVolumeList(ctx, env, list, args)
+			}
+			args, err := opts.cutBackupID(args, 1)
+			if err != nil {
+				return err
 			}
 			if len(args) != 1 {
 				return cli.Usagef("name one volume, or a path in it such as uploads:/2026")
