@@ -371,7 +371,9 @@ func (a *Agent) forwardingServices(replicated *call.State, store *state.Store) [
 			Peer:    peer,
 			Logger:  a.logger.Named("upload"),
 		}),
-		rpcbackup.New(rpcbackup.Config{State: replicated, Check: a.bucket.Check, Journals: a.journalProgress, Now: now}),
+		rpcbackup.New(rpcbackup.Config{
+			State: replicated, Check: a.bucket.Check, Unchecked: a.bucket.Checker.Unchecked, Journals: a.journalProgress, Now: now,
+		}),
 		journals,
 		rpchistory.New(rpchistory.Config{
 			State: replicated, Search: journals.Search, LastVersion: journals.LastVersion, Now: now, Open: keyring.Open,

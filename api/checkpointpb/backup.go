@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
@@ -39,7 +40,9 @@ func (x *WorkspaceStatus) Notes() (notes []string) {
 		notes = append(notes, "The journal does not reach up to now: "+note+".")
 	}
 	if parts := x.GetWithoutJournal(); len(parts) > 0 && x.GetJournalTo() != nil {
-		notes = append(notes, "The journal has later data of all parts but "+strings.Join(parts, ", ")+".")
+		const layout = time.DateTime + " MST"
+		notes = append(notes, fmt.Sprintf("The journal does not follow %s, which would go back to %s. All other parts reach up to %s.",
+			strings.Join(parts, ", "), x.GetRestorableTo().AsTime().Format(layout), x.GetJournalTo().AsTime().Format(layout)))
 	}
 	if x.GetTestOff() {
 		notes = append(notes, "The weekly test is off.")

@@ -216,7 +216,9 @@ type VerifyResponse struct {
 	// missing is about the checkpoint that the job is finishing.
 	Missing []*Missing `protobuf:"bytes,1,rep,name=missing,proto3" json:"missing,omitempty"`
 	// incomplete counts the saved checkpoints of the workspace that lack objects.
-	Incomplete    uint32 `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete uint32 `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// unchecked names the databases of the finishing checkpoint whose backups have an unknown format. Since release 0.7.
+	Unchecked     []string `protobuf:"bytes,3,rep,name=unchecked,proto3" json:"unchecked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +265,13 @@ func (x *VerifyResponse) GetIncomplete() uint32 {
 		return x.Incomplete
 	}
 	return 0
+}
+
+func (x *VerifyResponse) GetUnchecked() []string {
+	if x != nil {
+		return x.Unchecked
+	}
+	return nil
 }
 
 // LeaveOutRequest names all volumes of the calling job's workspace that say "backup = false".
@@ -930,12 +939,13 @@ const file_api_checkpointpb_backup_proto_rawDesc = "" +
 	"\bleft_out\x18\x01 \x03(\tR\aleftOut\"\x83\x01\n" +
 	"\rVerifyRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12@\n" +
-	"\tfinishing\x18\x02 \x01(\v2\".waypoint.checkpoint.FinishRequestR\tfinishing\"h\n" +
+	"\tfinishing\x18\x02 \x01(\v2\".waypoint.checkpoint.FinishRequestR\tfinishing\"\x86\x01\n" +
 	"\x0eVerifyResponse\x126\n" +
 	"\amissing\x18\x01 \x03(\v2\x1c.waypoint.checkpoint.MissingR\amissing\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x02 \x01(\rR\n" +
-	"incomplete\"d\n" +
+	"incomplete\x12\x1c\n" +
+	"\tunchecked\x18\x03 \x03(\tR\tunchecked\"d\n" +
 	"\x0fLeaveOutRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x1f\n" +
 	"\avolumes\x18\x02 \x03(\tB\x05\x80\xe1\x18\x80\x02R\avolumes\"\x12\n" +

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"waypoint/api/bucketpb"
 	"waypoint/api/checkpointpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/journalpb"
@@ -26,6 +27,8 @@ type Config struct {
 	State *call.State
 	// Check returns which objects of checkpoints the bucket lacks.
 	Check func(context.Context, *state.Tx, []*checkpointpb.Checkpoint) (audit.Findings, error)
+	// Unchecked is audit.Checker.Unchecked, for the checker of Check.
+	Unchecked func(*bucketpb.Settings, *checkpointpb.Checkpoint) []string
 	// Journals asks the leader how far the journals reach.
 	Journals func(context.Context) ([]*journalpb.Progress, error)
 	Now      func() time.Time // the cluster's time

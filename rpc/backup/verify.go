@@ -53,7 +53,7 @@ func (s *Service) Verify(ctx context.Context, req *checkpointpb.VerifyRequest) (
 			return nil, err
 		}
 	}
-	answer := &checkpointpb.VerifyResponse{Missing: found[finishing.GetId()]}
+	answer := &checkpointpb.VerifyResponse{Missing: found[finishing.GetId()], Unchecked: s.cfg.Unchecked(tx.Bucket(), finishing)}
 	delete(found, finishing.GetId())
 	answer.Incomplete = uint32(len(found))
 	return answer, nil

@@ -160,6 +160,9 @@ func (j Job) finishBackup(ctx context.Context, c *checkpointpb.Checkpoint, reque
 		return "", errs.New(errs.Conflict, "the bucket lacks %s: try again, which saves all of that anew",
 			backup.DescribeMissing(seen.GetMissing()))
 	}
+	for _, name := range seen.GetUnchecked() {
+		j.Printf("not checked: database %s has a newer format of pgBackRest, so only its restore tests notice missing objects\n", name)
+	}
 	answer, err := checkpointpb.NewBackupServiceClient(j.Conn).Finish(ctx, request)
 	if err != nil {
 		return "", err

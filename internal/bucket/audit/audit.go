@@ -47,6 +47,19 @@ func (f Findings) Changes(checked []*checkpointpb.Checkpoint) (changes []*comman
 type Checker struct {
 	mu      sync.Mutex
 	indexes map[string]*resticCache // by the paths of repositories
+
+	otherFormat sync.Map // has the paths of the repositories whose format Check does not know
+}
+
+// Unchecked names the databases of a checkpoint that Check has passed over, because it does not know their format.
+func (k *Checker) Unchecked(settings *bucketpb.Settings, c *checkpointpb.Checkpoint) (names []string) {
+	for _, db := range c.GetDatabases() {
+		place, _ := settings.PlaceOf(db.GetRepository().GetStore())
+		if _, isUnknown := k.otherFormat.Load(place.Path()); isUnknown {
+			names = append(names, db.GetName())
+		}
+	}
+	return names
 }
 
 // Check returns what the bucket lacks. An error means that this is not known. Repositories in the buckets of backup
@@ -112,6 +125,10 @@ func (k *Checker) checkRepository(ctx context.Context, r repository, parts []par
 	var err error
 	if parts[0].database.GetRecord().GetSpec().GetEngine() == "postgres" {
 		check, err = openPgBackRest(ctx, r)
+		if errors.Is(err, errOtherFormat) { // A finding would have sound backups abandoned.
+			k.otherFormat.Store(r.place.Path(), true)
+			return nil
+		}
 	} else {
 		cache := k.cacheOf(r.place.Path())
 		cache.mu.Lock()

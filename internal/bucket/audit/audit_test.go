@@ -141,6 +141,9 @@ func TestANewerFormatOfPgBackRestIsNotCalledDamaged(t *testing.T) {
 	if got := f.missing(); got != "" {
 		t.Errorf("it misses %q, want nothing", got)
 	}
+	if got := f.checker.Unchecked(f.settings, f.saved); len(got) != 1 {
+		t.Errorf("the unchecked databases are %q, want the one of PostgreSQL", got)
+	}
 }
 
 func TestAnIndexIsDownloadedOnceAndARefusalIsNoFinding(t *testing.T) {

@@ -60,9 +60,6 @@ type pgRepository struct {
 func openPgBackRest(ctx context.Context, r repository) (func(part) error, error) {
 	// pgBackRest writes this object after those that it names, so it is read before the listings.
 	backups, err := readBackupInfo(ctx, r)
-	if errors.Is(err, errOtherFormat) {
-		return func(part) error { return nil }, nil // A finding would have sound backups abandoned.
-	}
 	if isLack(err) {
 		return nil, cmp.Or(checkNotEmpty(ctx, r), err)
 	}
