@@ -882,7 +882,9 @@ type Plan struct {
 	// exact_at is the time of the last state up to the point that is of one instant.
 	ExactAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=exact_at,json=exactAt,proto3" json:"exact_at,omitempty"`
 	// revision is 1. Servers without it have ignored all fields of the request from online on.
-	Revision      uint32 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision uint32 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`
+	// older_parts are the parts of a workspace that go back further than at. Since release 0.7.
+	OlderParts    []*Part `protobuf:"bytes,17,rep,name=older_parts,json=olderParts,proto3" json:"older_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1029,6 +1031,66 @@ func (x *Plan) GetRevision() uint32 {
 	return 0
 }
 
+func (x *Plan) GetOlderParts() []*Part {
+	if x != nil {
+		return x.OlderParts
+	}
+	return nil
+}
+
+// Part is a volume or a database in a plan.
+type Part struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // such as "database queue"
+	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Part) Reset() {
+	*x = Part{}
+	mi := &file_api_historypb_history_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Part) ProtoMessage() {}
+
+func (x *Part) ProtoReflect() protoreflect.Message {
+	mi := &file_api_historypb_history_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Part.ProtoReflect.Descriptor instead.
+func (*Part) Descriptor() ([]byte, []int) {
+	return file_api_historypb_history_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Part) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Part) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
 // Result is what "waypoint restore -json" prints.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1043,7 +1105,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_api_historypb_history_proto_msgTypes[10]
+	mi := &file_api_historypb_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1117,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_api_historypb_history_proto_msgTypes[10]
+	mi := &file_api_historypb_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1130,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_api_historypb_history_proto_rawDescGZIP(), []int{10}
+	return file_api_historypb_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Result) GetPlan() *Plan {
@@ -1174,7 +1236,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x04host\x18\x11 \x01(\tR\x04host\x12\x1b\n" +
 	"\x05image\x18\x12 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x19\n" +
 	"\x04from\x18\x13 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04from\x12\x1a\n" +
-	"\brevision\x18\x14 \x01(\rR\brevision\"\xa6\x04\n" +
+	"\brevision\x18\x14 \x01(\rR\brevision\"\xdf\x04\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -1192,7 +1254,12 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\rjournal_limit\x18\r \x01(\tR\fjournalLimit\x12#\n" +
 	"\rjournal_error\x18\x0e \x01(\tR\fjournalError\x125\n" +
 	"\bexact_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\aexactAt\x12\x1a\n" +
-	"\brevision\x18\x10 \x01(\rR\brevision\"a\n" +
+	"\brevision\x18\x10 \x01(\rR\brevision\x127\n" +
+	"\volder_parts\x18\x11 \x03(\v2\x16.waypoint.history.PartR\n" +
+	"olderParts\"F\n" +
+	"\x04Part\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"a\n" +
 	"\x06Result\x12*\n" +
 	"\x04plan\x18\x01 \x01(\v2\x16.waypoint.history.PlanR\x04plan\x12\x17\n" +
 	"\ajob_ids\x18\x02 \x03(\tR\x06jobIds\x12\x12\n" +
@@ -1217,7 +1284,7 @@ func file_api_historypb_history_proto_rawDescGZIP() []byte {
 	return file_api_historypb_history_proto_rawDescData
 }
 
-var file_api_historypb_history_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_api_historypb_history_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_historypb_history_proto_goTypes = []any{
 	(*Backup)(nil),                  // 0: waypoint.history.Backup
 	(*Volume)(nil),                  // 1: waypoint.history.Volume
@@ -1229,47 +1296,50 @@ var file_api_historypb_history_proto_goTypes = []any{
 	(*Listing)(nil),                 // 7: waypoint.history.Listing
 	(*PlanRequest)(nil),             // 8: waypoint.history.PlanRequest
 	(*Plan)(nil),                    // 9: waypoint.history.Plan
-	(*Result)(nil),                  // 10: waypoint.history.Result
-	(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
-	(backuppb.Reason)(0),            // 12: waypoint.backup.Reason
-	(*checkpointpb.App)(nil),        // 13: waypoint.checkpoint.App
-	(*checkpointpb.Checkpoint)(nil), // 14: waypoint.checkpoint.Checkpoint
-	(*journalpb.Timeline)(nil),      // 15: waypoint.journal.Timeline
-	(*jobpb.Spec)(nil),              // 16: waypoint.job.Spec
-	(*journalpb.Point)(nil),         // 17: waypoint.journal.Point
+	(*Part)(nil),                    // 10: waypoint.history.Part
+	(*Result)(nil),                  // 11: waypoint.history.Result
+	(*timestamppb.Timestamp)(nil),   // 12: google.protobuf.Timestamp
+	(backuppb.Reason)(0),            // 13: waypoint.backup.Reason
+	(*checkpointpb.App)(nil),        // 14: waypoint.checkpoint.App
+	(*checkpointpb.Checkpoint)(nil), // 15: waypoint.checkpoint.Checkpoint
+	(*journalpb.Timeline)(nil),      // 16: waypoint.journal.Timeline
+	(*jobpb.Spec)(nil),              // 17: waypoint.job.Spec
+	(*journalpb.Point)(nil),         // 18: waypoint.journal.Point
 }
 var file_api_historypb_history_proto_depIdxs = []int32{
-	11, // 0: waypoint.history.Backup.taken_at:type_name -> google.protobuf.Timestamp
-	12, // 1: waypoint.history.Backup.reason:type_name -> waypoint.backup.Reason
-	13, // 2: waypoint.history.Backup.apps:type_name -> waypoint.checkpoint.App
+	12, // 0: waypoint.history.Backup.taken_at:type_name -> google.protobuf.Timestamp
+	13, // 1: waypoint.history.Backup.reason:type_name -> waypoint.backup.Reason
+	14, // 2: waypoint.history.Backup.apps:type_name -> waypoint.checkpoint.App
 	1,  // 3: waypoint.history.Backup.volumes:type_name -> waypoint.history.Volume
-	11, // 4: waypoint.history.Backup.restored_to:type_name -> google.protobuf.Timestamp
+	12, // 4: waypoint.history.Backup.restored_to:type_name -> google.protobuf.Timestamp
 	8,  // 5: waypoint.history.Backup.undo:type_name -> waypoint.history.PlanRequest
-	11, // 6: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
+	12, // 6: waypoint.history.Volume.read_at:type_name -> google.protobuf.Timestamp
 	0,  // 7: waypoint.history.ListResponse.backups:type_name -> waypoint.history.Backup
 	6,  // 8: waypoint.history.ListDestroyedResponse.workspaces:type_name -> waypoint.history.Destroyed
-	11, // 9: waypoint.history.Destroyed.backed_up_at:type_name -> google.protobuf.Timestamp
-	14, // 10: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
+	12, // 9: waypoint.history.Destroyed.backed_up_at:type_name -> google.protobuf.Timestamp
+	15, // 10: waypoint.history.Listing.checkpoints:type_name -> waypoint.checkpoint.Checkpoint
 	0,  // 11: waypoint.history.Listing.backups:type_name -> waypoint.history.Backup
-	15, // 12: waypoint.history.Listing.journal:type_name -> waypoint.journal.Timeline
-	11, // 13: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
+	16, // 12: waypoint.history.Listing.journal:type_name -> waypoint.journal.Timeline
+	12, // 13: waypoint.history.PlanRequest.at:type_name -> google.protobuf.Timestamp
 	0,  // 14: waypoint.history.Plan.backup:type_name -> waypoint.history.Backup
-	11, // 15: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
-	16, // 16: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
-	17, // 17: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
-	11, // 18: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
-	9,  // 19: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
-	2,  // 20: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
-	4,  // 21: waypoint.history.HistoryService.ListDestroyed:input_type -> waypoint.history.ListDestroyedRequest
-	8,  // 22: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
-	3,  // 23: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
-	5,  // 24: waypoint.history.HistoryService.ListDestroyed:output_type -> waypoint.history.ListDestroyedResponse
-	9,  // 25: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
-	23, // [23:26] is the sub-list for method output_type
-	20, // [20:23] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	12, // 15: waypoint.history.Plan.at:type_name -> google.protobuf.Timestamp
+	17, // 16: waypoint.history.Plan.jobs:type_name -> waypoint.job.Spec
+	18, // 17: waypoint.history.Plan.point:type_name -> waypoint.journal.Point
+	12, // 18: waypoint.history.Plan.exact_at:type_name -> google.protobuf.Timestamp
+	10, // 19: waypoint.history.Plan.older_parts:type_name -> waypoint.history.Part
+	12, // 20: waypoint.history.Part.at:type_name -> google.protobuf.Timestamp
+	9,  // 21: waypoint.history.Result.plan:type_name -> waypoint.history.Plan
+	2,  // 22: waypoint.history.HistoryService.List:input_type -> waypoint.history.ListRequest
+	4,  // 23: waypoint.history.HistoryService.ListDestroyed:input_type -> waypoint.history.ListDestroyedRequest
+	8,  // 24: waypoint.history.HistoryService.PlanRestore:input_type -> waypoint.history.PlanRequest
+	3,  // 25: waypoint.history.HistoryService.List:output_type -> waypoint.history.ListResponse
+	5,  // 26: waypoint.history.HistoryService.ListDestroyed:output_type -> waypoint.history.ListDestroyedResponse
+	9,  // 27: waypoint.history.HistoryService.PlanRestore:output_type -> waypoint.history.Plan
+	25, // [25:28] is the sub-list for method output_type
+	22, // [22:25] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_historypb_history_proto_init() }
@@ -1283,7 +1353,7 @@ func file_api_historypb_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_historypb_history_proto_rawDesc), len(file_api_historypb_history_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

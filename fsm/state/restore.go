@@ -196,7 +196,8 @@ func HasOnlyLostDatabases(tx *Tx, c *checkpointpb.Checkpoint) bool {
 	isSaved := func(v *checkpointpb.Volume) bool { return v.GetBackupId() != "" }
 	all := tx.Checkpoints(c.GetProject(), c.GetWorkspace())
 	isWhole := func(later *checkpointpb.Checkpoint) bool { return later.GetSavedAt() != nil && !later.GetPartial() }
-	isLast := !slices.ContainsFunc(all[slices.Index(all, c)+1:], isWhole) && LastOutline(tx, c) == nil
+	own := slices.IndexFunc(all, func(other *checkpointpb.Checkpoint) bool { return other.GetId() == c.GetId() }) // c may be a copy
+	isLast := !slices.ContainsFunc(all[own+1:], isWhole) && LastOutline(tx, c) == nil
 	return isLast && len(c.GetDatabases()) > 0 &&
 		!slices.ContainsFunc(c.GetDatabases(), exists) && !slices.ContainsFunc(c.GetVolumes(), isSaved)
 }

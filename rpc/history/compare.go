@@ -72,32 +72,48 @@ func compareDatabases(tx *state.Tx, r *checkpointpb.Rollback, present *checkpoin
 }
 
 func compareApps(tx *state.Tx, r *checkpointpb.Rollback, present *checkpointpb.Checkpoint) {
+	exists := func(app *checkpointpb.App) bool {
+		return tx.Deployment(app.GetDeploymentId()).GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED
+	}
+	r.Apps = describeApps(r.GetCheckpoint(), present, exists)
+
+	for _, app := range r.GetCheckpoint().GetApps() {
+		recipe := tx.Recipe(app.GetDeploymentId())
+		if !exists(app) && recipe == nil {
+			obstacle := fmt.Sprintf("v%d of app %s is destroyed, and cannot be started again", app.GetVersion(), app.GetName())
+			r.Obstacle = cmp.Or(r.GetObstacle(), obstacle)
+		}
+		for _, mount := range recipe.GetLeftOut() {
+			r.Stays = append(r.Stays, "app "+app.GetName()+": "+mount)
+		}
+	}
+}
+
+// describeApps says what becomes of each app. A version keeps its number only if its deployment is reused.
+func describeApps(c, present *checkpointpb.Checkpoint, isReused func(*checkpointpb.App) bool) (lines []string) {
 	serving := map[string]uint64{}
 	for _, app := range present.GetApps() {
 		serving[app.GetName()] = app.GetVersion()
 	}
-	for _, app := range r.GetCheckpoint().GetApps() {
+
+	for _, app := range c.GetApps() {
 		name, version := app.GetName(), app.GetVersion()
-		switch serving[name] {
-		case version:
-			r.Apps = append(r.Apps, fmt.Sprintf("%s stays at v%d", name, version))
-		case 0:
-			r.Apps = append(r.Apps, fmt.Sprintf("%s comes back with v%d", name, version))
+		switch {
+		case !isReused(app):
+			lines = append(lines, fmt.Sprintf("%s gets a new version with the image and settings of v%d", name, version))
+		case serving[name] == version:
+			lines = append(lines, fmt.Sprintf("%s stays at v%d", name, version))
+		case serving[name] == 0:
+			lines = append(lines, fmt.Sprintf("%s comes back with v%d", name, version))
 		default:
-			r.Apps = append(r.Apps, fmt.Sprintf("%s goes from v%d to v%d", name, serving[name], version))
+			lines = append(lines, fmt.Sprintf("%s goes from v%d to v%d", name, serving[name], version))
 		}
 		delete(serving, name)
-		exists := tx.Deployment(app.GetDeploymentId()).GetStatus() == deploymentpb.Status_STATUS_SUCCEEDED
-		recipe := tx.Recipe(app.GetDeploymentId())
-		if !exists && recipe == nil {
-			r.Obstacle = cmp.Or(r.GetObstacle(), fmt.Sprintf("v%d of app %s is destroyed, and cannot be started again", version, name))
-		}
-		for _, mount := range recipe.GetLeftOut() {
-			r.Stays = append(r.Stays, "app "+name+": "+mount)
-		}
 	}
+
 	for name := range serving {
-		r.Apps = append(r.Apps, name+" is destroyed, because it did not serve then")
+		lines = append(lines, name+" is destroyed, because it did not serve then")
 	}
-	slices.Sort(r.Apps)
+	slices.Sort(lines)
+	return lines
 }

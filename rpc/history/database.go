@@ -27,6 +27,7 @@ type databaseSource struct {
 	holder *databasepb.Database // has the archive; nil if only the bucket has it
 	at     time.Time            // zero for the end of the archive
 	text   string               // for display
+	since  time.Time            // the writes from then on may be lost; zero if that is not known
 }
 
 // archiveAt returns the database whose archive has the rows that a name stood for at a time, or nil. The second result
@@ -67,13 +68,15 @@ func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) 
 	if p.until.After(p.now) { // The user's clock may be ahead.
 		p.until = p.now
 	}
-	if holder, at := p.archiveAt(name, p.until); holder != nil && !isNamed {
+	// Lists show the time of a backup without its fraction, and that time stands for the backup.
+	isListed := e != nil && e.time().After(p.until)
+	if holder, at := p.archiveAt(name, p.until); holder != nil && !isNamed && !isListed {
 		if isRedis(holder) {
-			return databaseSource{holder: holder, at: at, text: "its last backup until " + p.timeAndAge(at)}, nil
+			return p.lastSnapshot(holder, at, e), nil
 		}
 		p.plan.At = timestamppb.New(at)
 		p.plan.FromMachines = holder.GetSpec().Location() == ""
-		return databaseSource{holder: holder, at: at, text: p.timeAndAge(at)}, nil
+		return databaseSource{holder: holder, at: at, since: at, text: p.timeAndAge(at)}, nil
 	}
 	if e == nil && p.until.IsZero() {
 		return databaseSource{}, errs.New(errs.NotFound, "no backup of the workspace has database %s: name a time with -at", name)
@@ -85,13 +88,30 @@ func (p databasePlanner) chooseForDatabase(name string) (databaseSource, error) 
 	if p.keepsDatabase(e, name) {
 		c = e.kept
 	}
-	source := databaseSource{entry: e, at: e.time(), text: p.take(e, c == e.kept)}
+	source := databaseSource{entry: e, at: e.time(), since: e.time(), text: p.take(e, c == e.kept)}
 	record := c.Database(name).GetRecord()
 	source.holder = state.ArchiveHolder(p.tx, record)
 	if isRedis(record) {
 		source.at = c.GetSavedAt().AsTime() // The job that has saved the checkpoint has made such a backup.
 	}
 	return source, nil
+}
+
+// lastSnapshot describes the last backup of Redis up to a time. The state knows only its newest backup, and those of the
+// workspace, of which e is the last one up to that time, or nil.
+func (p databasePlanner) lastSnapshot(holder *databasepb.Database, at time.Time, e *entry) databaseSource {
+	source := databaseSource{holder: holder, at: at, text: "its last backup until " + p.timeAndAge(at)}
+	if newest := holder.GetBackups().GetStatus().GetBackedUpAt(); newest != nil && !newest.AsTime().After(at) {
+		source.since = newest.AsTime()
+	}
+	if e != nil && e.time().After(source.since) {
+		source.since = e.time()
+	}
+
+	if !source.since.IsZero() {
+		source.text += ", which is of " + p.timeAndAge(source.since) + " or later"
+	}
+	return source
 }
 
 // wholeArchive returns all that the backups of a database have, or those at the request's location, up to its time if any.
@@ -141,7 +161,11 @@ func (p databasePlanner) planDatabase(name string) error {
 	if present.IsFormer() {
 		return errs.New(errs.Conflict, "no app uses database %s: add -as=NAME for a copy with its earlier data", name)
 	}
-	p.say("All writes since %s are dropped from it.", p.timeText(source.at))
+	if source.since.IsZero() {
+		p.say("All writes since that backup are dropped from it.")
+	} else {
+		p.say("All writes since %s are dropped from it.", p.timeText(source.since))
+	}
 	p.sayMayNotFit()
 	switch e := source.entry; {
 	case isRedis(present):

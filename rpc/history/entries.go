@@ -31,7 +31,7 @@ type workspace struct {
 	// search looks for a point in the journal. It is set only for a plan.
 	search func(volume string, until time.Time, limit time.Duration) (*journalpb.Found, error)
 	// lastVersion is as in Config, and is set like search.
-	lastVersion func(volume, path string) (*journalpb.Version, error)
+	lastVersion func(volume, path string) (*journalpb.Versions, error)
 	// open is as in Config, and is set like search.
 	open state.OpenFunc
 }
@@ -170,6 +170,18 @@ func (w *workspace) listParts(e *entry) {
 	if e.saved == nil && len(e.GetDatabases()) > 0 { // Nobody has measured them, and the rest alone would mislead.
 		e.Bytes = 0
 	}
+}
+
+// isDuplicate reports whether an entry has only the replaced files that the backup before their restore has too. A restore in
+// steps keeps those under the ID of its job.
+func (w *workspace) isDuplicate(e *entry) bool {
+	if e.whole != nil || e.GetReason() != backuppb.Reason_REASON_RESTORE {
+		return false
+	}
+	return slices.ContainsFunc(w.entries, func(backup *entry) bool {
+		isLacking := func(v *historypb.Volume) bool { return !backup.hasVolume(v.GetName()) }
+		return backup.whole != nil && backup.GetJobId() == e.GetId() && !slices.ContainsFunc(e.GetVolumes(), isLacking)
+	})
 }
 
 // keepsDatabase reports whether a database can return to the kept checkpoint of an entry.

@@ -55,8 +55,8 @@ type Config struct {
 	State *call.State
 	// Search returns the last point of a workspace's journal up to a time. The volume is empty for all of the workspace.
 	Search func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume string, until time.Time) (*journalpb.Found, error)
-	// LastVersion returns the last change that the journal has of a path, or nil. The function may be nil.
-	LastVersion func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume, path string) (*journalpb.Version, error)
+	// LastVersion returns the last change that the journal has of a path, if any. The function may be nil.
+	LastVersion func(ctx context.Context, tx *state.Tx, ref state.WorkspaceRef, volume, path string) (*journalpb.Versions, error)
 	Now         func() time.Time // the cluster's time
 	// Open lets a plan recognize a variable that was set to the same value again. It may be nil.
 	Open state.OpenFunc
@@ -82,7 +82,9 @@ func (s *Service) List(ctx context.Context, req *historypb.ListRequest) (*histor
 	}
 	var backups []*historypb.Backup
 	for _, e := range w.entries {
-		backups = append(backups, e.Backup)
+		if !w.isDuplicate(e) {
+			backups = append(backups, e.Backup)
+		}
 	}
 	answer := &historypb.ListResponse{}
 	answer.Backups, answer.NextPageToken, err = call.Page(req, backups, call.Same)
@@ -100,7 +102,7 @@ func (s *Service) PlanRestore(ctx context.Context, req *historypb.PlanRequest) (
 		defer cancel()
 		return s.cfg.Search(ctx, w.tx, w.WorkspaceRef, volume, until)
 	}
-	w.lastVersion = func(volume, path string) (*journalpb.Version, error) {
+	w.lastVersion = func(volume, path string) (*journalpb.Versions, error) {
 		if s.cfg.LastVersion == nil {
 			return nil, nil
 		}

@@ -76,7 +76,9 @@ func (s shop) draft(id string, at *timestamppb.Timestamp, reason backuppb.Reason
 	c := s.Store.Read().DraftCheckpoint("shop", "default")
 	c.Id, c.TakenAt, c.Reason = id, at, reason
 	for _, db := range c.GetDatabases() {
-		db.Lsn = "0/1"
+		if !isRedis(db.GetRecord()) {
+			db.Lsn = "0/1"
+		}
 	}
 	return c
 }
@@ -213,7 +215,6 @@ func TestEachTargetGetsItsJobs(t *testing.T) {
 	s.keep("KEPT", clock("09:00"), 0, "web/v7")
 	s.keep("UNDO", clock("10:00"), backuppb.Reason_REASON_RESTORE)
 	s.save("PARTIAL", clock("11:00"), func(c *checkpointpb.Checkpoint) { c.Partial, c.LeftOut = true, []string{"volume x"} })
-	type request = historypb.PlanRequest
 
 	s.wants(&request{}, "KEPT: DATA_ROLLBACK", "PARTIAL of 2030-01-02 11:00:00 UTC is passed over", "A failure changes nothing")
 	s.wants(&request{Before: "v7"}, "KEPT: DATA_ROLLBACK", "All writes since 2030-01-02 09:00:00 UTC are dropped from: database db; volume data")

@@ -67,7 +67,7 @@ func (w *workspace) plan(req *historypb.PlanRequest) (*historypb.Plan, error) {
 		err = volumePlanner{p}.planFiles(name, path)
 	case isWholeVolume:
 		err = volumePlanner{p}.planVolume(name)
-	case isDatabase && !hasPath:
+	case !hasPath:
 		if isVolume {
 			p.say("This is the database %s. For the volume of that name, write %q.", name, name+":")
 		}
@@ -232,7 +232,7 @@ func (p *planner) addFramed(sourceID string, work *jobpb.RestoreWork) {
 		return
 	}
 	p.sayFlushed()
-	p.plan.Question = "Restore it?"
+	p.plan.Question = partPlanner{p}.question()
 	if work.GetForce() {
 		p.say(forced)
 		return
@@ -270,7 +270,7 @@ func (p *planner) sayHistoryEnds(name string) {
 
 // addBackup appends the job that keeps the present state, for a restore that does not do so itself.
 func (p *planner) addBackup(onMachines bool, target string) {
-	p.plan.Question = "Restore it?"
+	p.plan.Question = partPlanner{p}.question()
 	if p.req.GetForce() {
 		p.say("No backup of the present state is made first.")
 		return

@@ -189,6 +189,8 @@ func (p pointPlanner) resumed(r *projectpb.Restore) (*entry, error) {
 func (p pointPlanner) sayExactness(e *entry) {
 	switch {
 	case e.point == nil:
+	case len(e.point.GetInexact()) == 0 && len(p.plan.GetOlderParts()) > 0:
+		p.say("All other data is of one instant.")
 	case len(e.point.GetInexact()) == 0:
 		p.say("That point is exact: all of its data is of one instant.")
 	case e.exactAt.IsZero():

@@ -49,13 +49,15 @@ func (p sitePlanner) planSite() error {
 			`choose one from "waypoint backup list"`, e.GetId())
 	}
 	source := p.take(e, c == e.kept)
+	partPlanner(p).noteOlder(c)
 	if p.req.GetAs() != "" {
 		return p.planFork(e, c, source)
 	}
 	p.say("Workspace %s of project %s returns to %s.", p.Workspace, p.Project, source)
 	p.sayNotes()
+	partPlanner(p).sayOlder()
 	pointPlanner(p).sayExactness(e)
-	p.plan.Done = fmt.Sprintf("Workspace %s is as it was at %s.", p.Workspace, p.timeText(e.time()))
+	p.plan.Done = fmt.Sprintf("Workspace %s is as it was at %s.", p.Workspace, partPlanner(p).timesText())
 	r := Compare(p.tx, c, p.present, p.now)
 	reason := ""
 	if c == e.saved {
@@ -68,7 +70,7 @@ func (p sitePlanner) planSite() error {
 		for _, name := range r.GetDatabases() {
 			p.sayHistoryEnds(name)
 		}
-		if e.saved != nil && !p.req.GetForce() {
+		if e.saved != nil {
 			p.plan.ForceAdvice = "If the present state cannot be saved, or a restored app does not start, add -force: " +
 				"the restore then destroys the apps, replaces the data, and deploys the apps of the backup."
 		}
@@ -161,9 +163,7 @@ func (p sitePlanner) sayChanges(r *checkpointpb.Rollback) {
 	for _, name := range r.GetNewerVolumes() {
 		dropped = append(dropped, "volume "+name+", which is newer, and loses all that apps have written")
 	}
-	if len(dropped) > 0 {
-		p.say("All writes since %s are dropped from: %s.", p.timeText(c.GetTakenAt().AsTime()), strings.Join(dropped, "; "))
-	}
+	partPlanner(p).sayDropped(dropped)
 	if len(r.GetStays()) > 0 {
 		p.say("This does not go back: %s.", strings.Join(r.GetStays(), "; "))
 	}
@@ -226,9 +226,10 @@ func (p sitePlanner) planFork(e *entry, c *checkpointpb.Checkpoint, source strin
 	}
 	p.say("The new workspace %s gets the apps and the data of %s. Workspace %s stays as it is.", name, source, p.Workspace)
 	p.sayNotes()
+	partPlanner(p).sayOlder()
 	pointPlanner(p).sayExactness(e)
 	p.plan.Done = fmt.Sprintf(`Workspace %s is a copy of %s as it was at %s. Remove it with "waypoint workspace destroy %[1]s".`,
-		name, p.Workspace, p.timeText(e.time()))
+		name, p.Workspace, partPlanner(p).timesText())
 	isOffline := p.planOffline(c)
 	if c == e.saved {
 		p.sayLeftOut(c)

@@ -22,12 +22,13 @@ func (p stepsPlanner) planSteps(r *checkpointpb.Rollback, reason string, unfinis
 	goesOn := unfinished.GetCheckpointId() == c.GetId() && proto.Equal(unfinished.GetPoint(), work.GetPoint())
 	work.Replace = !goesOn && !p.tx.WorkspaceContents(p.Project, p.Workspace).AppsAndData().IsEmpty()
 	r.NewerVolumes = nil // Only an atomic update empties them.
+	r.Apps = describeApps(c, p.present, func(*checkpointpb.App) bool { return false })
 	sitePlanner(p).sayChanges(r)
 	sitePlanner(p).sayLeftOut(c)
 	if work.GetReplace() {
 		p.say("All deployments are destroyed first%s. The site is down until the apps of the backup have started, "+
 			"and after a failure until you repeat the command.", prefixed(", because ", reason))
-		p.plan.Question = "Restore it?"
+		p.plan.Question = partPlanner(p).question()
 		p.sayFlushed()
 	}
 	if work.GetReplace() && unfinished == nil {

@@ -265,10 +265,15 @@ func (p volumePlanner) askForLastVersion(volume, name string) *journalpb.Version
 	if !chooser(p).isUnspecific() {
 		return nil
 	}
-	last, err := p.lastVersion(volume, name)
+	found, err := p.lastVersion(volume, name)
 	if err != nil {
 		p.say("The journal may have a later version of that path, but it cannot be used now: %v.", err)
 	}
+	if since := found.GetSearchedSince(); since != nil {
+		p.say("That path has not changed since %s. The journal before that time is too large to search: "+
+			"if the path was deleted earlier, name a time with -at.", p.timeText(since.AsTime()))
+	}
+	last := cmp.Or(found.GetVersions()...)
 	if last.IsGone() {
 		p.until = last.GetBefore().AsTime()
 		p.say("The path was %s just before %s, so its last version comes back.", last.Verb(), p.timeText(last.GetAt().AsTime()))
