@@ -180,7 +180,7 @@ func branchAfterJob(o *op, job *jobpb.Job) {
 	case job.GetState() != jobpb.State_STATE_SUCCEEDED:
 	case spec.RestoreMode() == jobpb.Recreate:
 		branchInPlace(o, job)
-	case spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetBackupAt() != nil && !spec.IsPart():
+	case spec.GetOperation() == jobpb.Operation_OPERATION_VOLUME_RESTORE && spec.GetBackupAt() != nil:
 		addBranch(o, spec.GetProject(), &projectpb.Branch{
 			Workspace: spec.GetWorkspace(),
 			JobId:     job.GetId(),

@@ -120,7 +120,7 @@ func noteNewcomer(o *op, newcomer *deploymentpb.Deployment) {
 func returningDeployment(o *op, request *copiespb.RestoreRequest) *deploymentpb.Deployment {
 	job := o.caller.job
 	volumeID := o.CopiesNamed(request.GetProject(), request.GetWorkspace(), request.GetName()).GetId()
-	if job == nil || volumeID == "" {
+	if job == nil {
 		return nil
 	}
 	for _, d := range o.AppDeployments(&apppb.Ref{Project: request.GetProject(), Workspace: request.GetWorkspace()}, false, 0) {

@@ -2,8 +2,8 @@
 // toolboxes, in which restic can read or restore these files, and it replaces the files while the volume's apps are
 // stopped.
 //
-// The package does not know the cluster, nor restic. Its tests need a real engine, so they are in runner/plugin/docker,
-// where all such tests share one engine.
+// The package does not know the cluster, nor restic. Its tests that need a real engine are in
+// runner/plugin/docker, where all such tests share one engine.
 package dockervolume
 
 import (
