@@ -66,7 +66,7 @@ func (p sitePlanner) planSite() error {
 	if reason == "" && !needsSteps {
 		p.sayChanges(r)
 		p.sayLaterRows(c)
-		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved, WasDown: p.isDown()})
+		p.addFramed(c.GetId(), &jobpb.RestoreWork{FromBucket: c == e.saved, WasDown: isDown(p.workspace)})
 		for _, name := range r.GetDatabases() {
 			p.sayHistoryEnds(name)
 		}

@@ -111,9 +111,9 @@ func TestWhenASiteIsRestoredInSteps(t *testing.T) {
 			d := proto.CloneOf(s.Store.Read().ServingDeployment(refOf("web")))
 			d.Entrypoint, d.Instances = true, 1
 			rpctest.Put(s.Fixture, d)
-			s.want("it is down", sitePlanner{s.planner(&request{})}.isDown(), true)
+			s.want("it is down", isDown(s.planner(&request{}).workspace), true)
 			s.setNodeVersion(7)
-			s.want("in version 7, it is down", sitePlanner{s.planner(&request{})}.isDown(), false)
+			s.want("in version 7, it is down", isDown(s.planner(&request{}).workspace), false)
 		},
 	})
 }

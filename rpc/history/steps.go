@@ -42,7 +42,7 @@ func (p stepsPlanner) planBackupInSteps(work *jobpb.CheckpointWork) {
 	needsBucket := p.withoutInstant(p.present) != "" && p.tx.BackupRefusal(p.WorkspaceRef) == ""
 	stopsApps := p.haveAllRelease6()
 	work.KeepsPresent = true
-	work.Restore.WasDown = sitePlanner(p).isDown()
+	work.Restore.WasDown = isDown(p.workspace)
 	switch {
 	case p.req.GetForce():
 		p.say("The present state becomes a backup first if it can be saved. The replaced data is kept in any case.")

@@ -39,8 +39,8 @@ func (w *workspace) undoOf(e *entry) *historypb.PlanRequest {
 
 // isDown reports whether an app does not work now, so that only force could return to the present state. Older servers
 // would refuse a job that says so.
-func (p sitePlanner) isDown() bool {
-	return p.tx.Meta().NodeVersion >= 8 && slices.ContainsFunc(p.present.GetApps(), func(app *checkpointpb.App) bool {
-		return !problems.Healthy(p.tx, p.tx.Deployment(app.GetDeploymentId()))
+func isDown(w *workspace) bool {
+	return w.tx.Meta().NodeVersion >= 8 && slices.ContainsFunc(w.present.GetApps(), func(app *checkpointpb.App) bool {
+		return !problems.Healthy(w.tx, w.tx.Deployment(app.GetDeploymentId()))
 	})
 }

@@ -208,7 +208,7 @@ func (t *target) provideImage(ctx context.Context, build bool) (err error) {
 	if err == nil {
 		spec.Image = supervised
 	} else if ctx.Err() == nil {
-		t.containers().WarnOfScripts(err)
+		containers.WarnOfScripts(t.containers().Output, err)
 	}
 	return ctx.Err()
 }

@@ -82,7 +82,7 @@ func (d *Database) Build(ctx context.Context, r *Recipe) (name, format string, e
 		return "", "", err
 	}
 	if programs.noSupervisor != nil {
-		d.WarnOfScripts(programs.noSupervisor)
+		WarnOfScripts(d.Output, programs.noSupervisor)
 	}
 	files := programs.files
 	files["install.sh"] = []byte(r.Install)

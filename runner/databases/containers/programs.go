@@ -55,9 +55,9 @@ func (p Programs) read(ctx context.Context, e *engine.Engine) (programFiles, err
 	return result, nil
 }
 
-// WarnOfScripts tells the user why the database's image does not get the supervisor.
-func (d *Database) WarnOfScripts(reason error) {
-	fmt.Fprintf(d.Output, "Warning: the image does not get waypoint-member, "+
+// WarnOfScripts tells the user why a database's image does not get the supervisor.
+func WarnOfScripts(output io.Writer, reason error) {
+	fmt.Fprintf(output, "Warning: the image does not get waypoint-member, "+
 		"so scripts supervise the members as in release 0.2: %v\n", reason)
 }
 
