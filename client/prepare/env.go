@@ -12,6 +12,9 @@ import (
 	"waypoint/internal/envfile"
 )
 
+// maxPastedEnv is the size in bytes of the largest .env file that the web UI takes, as of any file of a project.
+const maxPastedEnv = 1 << 20
+
 // EnvImport turns .env files into changes of an app's configuration. Its exported fields are part of the output of
 // "waypoint config set -json", and have no values of variables.
 type EnvImport struct {
@@ -55,6 +58,10 @@ func (r *EnvImport) Set(name, value string) { r.values[name] = value }
 // Read adds the variables of a file, which override earlier ones. Shell looks up the variables of the user's shell,
 // and is nil if there is no shell. Errors begin with the line number.
 func (r *EnvImport) Read(file string, raw []byte, shell func(name string) (string, bool)) error {
+	// Without a shell, a server reads the text, and only this limit bounds its work.
+	if shell == nil && len(raw) > maxPastedEnv {
+		return fmt.Errorf("line 1 begins a text of more than %d MiB, which is the limit", maxPastedEnv>>20)
+	}
 	entries, err := envfile.Parse(raw, func(name string) (string, bool) {
 		if shell == nil || isConnectionVariable(name) {
 			return "", false

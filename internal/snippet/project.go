@@ -17,6 +17,8 @@ const (
 	projectFileName = "waypoint.hcl"
 	// maxTokens is the limit that runners have for a project file.
 	maxTokens = 64 << 10
+	// maxAligned is the size in bytes to which formatting may let a file grow.
+	maxAligned = 8 << 20
 )
 
 // project edits a waypoint.hcl.
@@ -43,7 +45,7 @@ func openProject(f *File) error {
 func (p *project) parse() error {
 	file, diags := hclfile.Parse([]byte(p.Text), projectFileName, maxTokens)
 	if diags.HasErrors() {
-		return errs.New(errs.Invalid, "correct the file first: %w", hclfile.MistakesOf(diags, projectFileName, ""))
+		return errMistake(hclfile.MistakesOf(diags, projectFileName, ""))
 	}
 	p.root = file.Body.(*hclsyntax.Body)
 	return nil
@@ -51,7 +53,15 @@ func (p *project) parse() error {
 
 // finish indents what was added.
 func (p *project) finish() error {
-	p.Text = string(hclwrite.Format([]byte(p.Text)))
+	lines, longest := 0, 0
+	for line := range strings.Lines(p.Text) {
+		lines++
+		longest = max(longest, len(line))
+	}
+	// Aligning may pad every line to the length of the longest one. The file means the same without that.
+	if lines*longest <= maxAligned {
+		p.Text = string(hclwrite.Format([]byte(p.Text)))
+	}
 	return p.parse()
 }
 

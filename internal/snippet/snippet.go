@@ -11,6 +11,7 @@ import (
 
 	"waypoint/errs"
 	"waypoint/internal/cron"
+	"waypoint/internal/shorten"
 )
 
 // maxText is the size in bytes of the largest file, which is also the most that a cluster stores.
@@ -115,4 +116,10 @@ func (f *File) insert(offset int, part string) {
 
 func errTaken(what, name string) error {
 	return errs.New(errs.AlreadyExists, "the file has %s with the name %s already: choose another name", what, name)
+}
+
+// errMistake shortens the error of a parser, which may name thousands of mistakes.
+func errMistake(err error) error {
+	const maxBytes = 4 << 10
+	return errs.New(errs.Invalid, "correct the file first: %s", shorten.Prefix(err.Error(), maxBytes))
 }

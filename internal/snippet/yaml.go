@@ -2,12 +2,14 @@ package snippet
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"waypoint/errs"
+	"waypoint/internal/yamlsize"
 )
 
 // document inserts text into a YAML file. Encoding its syntax tree again would lose blank lines, and move comments.
@@ -33,10 +35,13 @@ func (d *document) parse() error {
 	err := yaml.Unmarshal([]byte(d.Text), &file)
 	if err == nil && len(file.Content) > 0 {
 		d.root = file.Content[0]
+		if excess := yamlsize.Check(d.root); excess != nil {
+			return errMistake(fmt.Errorf("line %d: %s", excess.Node.Line, excess.Message))
+		}
 		err = d.root.Decode(&d.data)
 	}
 	if err != nil {
-		return errs.New(errs.Invalid, "correct the file first: %w", err)
+		return errMistake(err)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 	"waypoint/internal/task"
 	"waypoint/internal/textfile"
 	"waypoint/internal/within"
+	"waypoint/internal/yamlsize"
 )
 
 // maxFile is the size of the largest file that is read, in bytes, as for project files.
@@ -436,7 +437,7 @@ func (r *reader) noteCompose(path string) (any, error) {
 
 // noteInclude is noteCompose for an included file, which the library may read once for each way that leads to it.
 func (r *reader) noteInclude(path string) (any, error) {
-	if err := r.count(extent{passes: 1}); err != nil {
+	if err := r.count(yamlsize.Extent{Passes: 1}); err != nil {
 		return path, err
 	}
 	return r.noteCompose(path)

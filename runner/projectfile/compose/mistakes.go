@@ -14,6 +14,7 @@ import (
 
 	"waypoint/internal/task"
 	"waypoint/internal/textfile"
+	"waypoint/internal/yamlsize"
 )
 
 // This file finds the line and the cause of mistakes, where the parser and the library name neither or only one.
@@ -111,21 +112,11 @@ func (in *inspector) inspect(node *yaml.Node, inProse bool) error {
 		}
 		return nil
 	}
-	lines := map[string]int{}
+	if excess := yamlsize.CheckKeys(node); excess != nil {
+		return &Problem{Position: positionOf(in.file, excess.Node), Message: excess.Message}
+	}
 	for pair := range slices.Chunk(node.Content, 2) {
 		key, value := pair[0], pair[1]
-		refuse := func(message string) error { return &Problem{Position: positionOf(in.file, key), Message: message} }
-		first, isRepeated := lines[key.Value]
-		switch {
-		case key.Kind == yaml.MappingNode || key.Kind == yaml.SequenceNode:
-			return refuse("a key cannot be a mapping or a list: put a value that begins with { or [ in quotes")
-		case isRepeated && key.Value == "<<":
-			return refuse(fmt.Sprintf(`"<<" is already in line %d: write "<<: [*one, *other]" once`, first))
-		case isRepeated:
-			return refuse(fmt.Sprintf("the key %q is already in line %d: merge the two, or remove one",
-				key.Value, first))
-		}
-		lines[key.Value] = key.Line
 		if r, found := textfile.Pasted(key.Value); found {
 			in.add(key, r, true)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"waypoint/internal/yamlsize"
 )
 
 // mount is an item of "volumes" that applies to a service.
@@ -43,7 +45,7 @@ func (s *service) mounts() []mount {
 			s.refuse("volumes_from can name only services: declare that container's volumes as external", where...)
 		case len(inherited) == 0:
 			s.refuse(name+" has no volumes, and those of its image cannot be shared: list them in "+name, where...)
-		case len(all)+len(inherited) > maxEntries:
+		case len(all)+len(inherited) > yamlsize.MaxEntries:
 			s.refuse("volumes_from gives it too many mounts: list those that it needs", where...)
 		default:
 			s.warn("it gets the volumes that "+name+" lists, but no further VOLUME of that image", where...)
@@ -71,7 +73,7 @@ func (t *translator) inheritedMounts(item string, seen map[string]bool) (all []m
 		}
 	}
 	for _, further := range slices.Backward(config.VolumesFrom) {
-		if len(all) <= maxEntries {
+		if len(all) <= yamlsize.MaxEntries {
 			all = append(all, t.inheritedMounts(further, seen)...)
 		}
 	}
