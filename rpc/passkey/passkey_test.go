@@ -190,3 +190,10 @@ func TestTheLinkOfAnInvitationOnlyRegistersOnePasskey(t *testing.T) {
 		t.Errorf("the list shows %v", shown)
 	}
 }
+
+func TestAPasskeyWorksOnADeviceThatSyncsIt(t *testing.T) {
+	w := newWorld(t)
+	w.laptop.flags |= protocol.FlagBackupEligible | protocol.FlagBackupState
+	_, err := w.logIn(w.sign(w.laptop))
+	must.NoError(t, err)
+}

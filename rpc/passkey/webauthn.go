@@ -71,6 +71,8 @@ func (s *Service) relyingParty() (*relyingParty, error) {
 type account struct {
 	token *authpb.Token
 	host  string
+	// isBackupEligible is the flag that the passkeys are expected to have.
+	isBackupEligible bool
 }
 
 func (a account) WebAuthnID() []byte          { return []byte(a.token.GetId()) }
@@ -82,13 +84,15 @@ func (a account) WebAuthnCredentials() (credentials []webauthn.Credential) {
 		credentials = append(credentials, webauthn.Credential{
 			ID:        passkey.GetCredentialId(),
 			PublicKey: passkey.GetPublicKey(),
-			Flags:     webauthn.CredentialFlags{BackupEligible: passkey.GetBackupEligible()},
+			Flags:     webauthn.CredentialFlags{BackupEligible: a.isBackupEligible},
 		})
 	}
 	return credentials
 }
 
-func (p *relyingParty) account(token *authpb.Token) account { return account{token, p.Config.RPID} }
+func (p *relyingParty) account(token *authpb.Token) account {
+	return account{token: token, host: p.Config.RPID}
+}
 
 func (p *relyingParty) challengeToRegister(token *authpb.Token) (*passkeypb.Challenge, error) {
 	user := p.account(token)
@@ -208,7 +212,10 @@ func (p *relyingParty) verifyLogin(tokenByID func(string) *authpb.Token, proof *
 		return nil, errs.New(errs.PermissionDenied,
 			"this cluster does not know the passkey, which may have been removed: choose another one, or ask an admin for an invitation")
 	}
-	user := func(_, _ []byte) (webauthn.User, error) { return p.account(login.token), nil }
+	// The library refuses a passkey whose flag has changed. But password managers set it differently on each device.
+	holder := p.account(login.token)
+	holder.isBackupEligible = parsed.Response.AuthenticatorData.Flags.HasBackupEligible()
+	user := func(_, _ []byte) (webauthn.User, error) { return holder, nil }
 	if _, err := p.ValidateDiscoverableLogin(user, session, parsed); err != nil {
 		return nil, p.refusal(err)
 	}
