@@ -884,7 +884,9 @@ type Plan struct {
 	// revision is 1. Servers without it have ignored all fields of the request from online on.
 	Revision uint32 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`
 	// older_parts are the parts of a workspace that go back further than at. Since release 0.7.
-	OlderParts    []*Part `protobuf:"bytes,17,rep,name=older_parts,json=olderParts,proto3" json:"older_parts,omitempty"`
+	OlderParts []*Part `protobuf:"bytes,17,rep,name=older_parts,json=olderParts,proto3" json:"older_parts,omitempty"`
+	// suspended names those whose access has ended with the destroyed project. Only admins get it. Since release 0.7.
+	Suspended     string `protobuf:"bytes,18,opt,name=suspended,proto3" json:"suspended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1036,6 +1038,13 @@ func (x *Plan) GetOlderParts() []*Part {
 		return x.OlderParts
 	}
 	return nil
+}
+
+func (x *Plan) GetSuspended() string {
+	if x != nil {
+		return x.Suspended
+	}
+	return ""
 }
 
 // Part is a volume or a database in a plan.
@@ -1236,7 +1245,7 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\x04host\x18\x11 \x01(\tR\x04host\x12\x1b\n" +
 	"\x05image\x18\x12 \x01(\tB\x05\xf8\xe0\x18\x80\bR\x05image\x12\x19\n" +
 	"\x04from\x18\x13 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04from\x12\x1a\n" +
-	"\brevision\x18\x14 \x01(\rR\brevision\"\xdf\x04\n" +
+	"\brevision\x18\x14 \x01(\rR\brevision\"\xfd\x04\n" +
 	"\x04Plan\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.waypoint.history.BackupR\x06backup\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
@@ -1256,7 +1265,8 @@ const file_api_historypb_history_proto_rawDesc = "" +
 	"\bexact_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\aexactAt\x12\x1a\n" +
 	"\brevision\x18\x10 \x01(\rR\brevision\x127\n" +
 	"\volder_parts\x18\x11 \x03(\v2\x16.waypoint.history.PartR\n" +
-	"olderParts\"F\n" +
+	"olderParts\x12\x1c\n" +
+	"\tsuspended\x18\x12 \x01(\tR\tsuspended\"F\n" +
 	"\x04Part\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"a\n" +

@@ -1561,6 +1561,147 @@ func (x *GetURLResponse) GetUrl() string {
 	return ""
 }
 
+type ListVisitableRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVisitableRequest) Reset() {
+	*x = ListVisitableRequest{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVisitableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVisitableRequest) ProtoMessage() {}
+
+func (x *ListVisitableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVisitableRequest.ProtoReflect.Descriptor instead.
+func (*ListVisitableRequest) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
+}
+
+type ListVisitableResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sites         []*Visitable           `protobuf:"bytes,1,rep,name=sites,proto3" json:"sites,omitempty"` // sorted by project, app and workspace; at most 1,000
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVisitableResponse) Reset() {
+	*x = ListVisitableResponse{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVisitableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVisitableResponse) ProtoMessage() {}
+
+func (x *ListVisitableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVisitableResponse.ProtoReflect.Descriptor instead.
+func (*ListVisitableResponse) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ListVisitableResponse) GetSites() []*Visitable {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+// Visitable is an app that the caller may open.
+type Visitable struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"` // without a ticket
+	NeedsLogin    bool                   `protobuf:"varint,3,opt,name=needs_login,json=needsLogin,proto3" json:"needs_login,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Visitable) Reset() {
+	*x = Visitable{}
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Visitable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Visitable) ProtoMessage() {}
+
+func (x *Visitable) ProtoReflect() protoreflect.Message {
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Visitable.ProtoReflect.Descriptor instead.
+func (*Visitable) Descriptor() ([]byte, []int) {
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Visitable) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Visitable) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *Visitable) GetNeedsLogin() bool {
+	if x != nil {
+		return x.NeedsLogin
+	}
+	return false
+}
+
 type ReserveURLsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"` // what the job is for; without an app, it is for the whole workspace
@@ -1572,7 +1713,7 @@ type ReserveURLsRequest struct {
 
 func (x *ReserveURLsRequest) Reset() {
 	*x = ReserveURLsRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1725,7 @@ func (x *ReserveURLsRequest) String() string {
 func (*ReserveURLsRequest) ProtoMessage() {}
 
 func (x *ReserveURLsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[21]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1738,7 @@ func (x *ReserveURLsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveURLsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveURLsRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{21}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReserveURLsRequest) GetApp() *apppb.Ref {
@@ -1631,7 +1772,7 @@ type ReserveURLsResponse struct {
 
 func (x *ReserveURLsResponse) Reset() {
 	*x = ReserveURLsResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1784,7 @@ func (x *ReserveURLsResponse) String() string {
 func (*ReserveURLsResponse) ProtoMessage() {}
 
 func (x *ReserveURLsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[22]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1797,7 @@ func (x *ReserveURLsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveURLsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveURLsResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{22}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReserveURLsResponse) GetUrls() []string {
@@ -1683,7 +1824,7 @@ type AddCertificateRequest struct {
 
 func (x *AddCertificateRequest) Reset() {
 	*x = AddCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1836,7 @@ func (x *AddCertificateRequest) String() string {
 func (*AddCertificateRequest) ProtoMessage() {}
 
 func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[23]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1849,7 @@ func (x *AddCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateRequest.ProtoReflect.Descriptor instead.
 func (*AddCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{23}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddCertificateRequest) GetChain() []byte {
@@ -1735,7 +1876,7 @@ type AddCertificateResponse struct {
 
 func (x *AddCertificateResponse) Reset() {
 	*x = AddCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1888,7 @@ func (x *AddCertificateResponse) String() string {
 func (*AddCertificateResponse) ProtoMessage() {}
 
 func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[24]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1901,7 @@ func (x *AddCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddCertificateResponse.ProtoReflect.Descriptor instead.
 func (*AddCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{24}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AddCertificateResponse) GetCertificate() *Certificate {
@@ -1786,7 +1927,7 @@ type DeleteCertificateRequest struct {
 
 func (x *DeleteCertificateRequest) Reset() {
 	*x = DeleteCertificateRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1939,7 @@ func (x *DeleteCertificateRequest) String() string {
 func (*DeleteCertificateRequest) ProtoMessage() {}
 
 func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[25]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1952,7 @@ func (x *DeleteCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{25}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteCertificateRequest) GetName() string {
@@ -1829,7 +1970,7 @@ type DeleteCertificateResponse struct {
 
 func (x *DeleteCertificateResponse) Reset() {
 	*x = DeleteCertificateResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1982,7 @@ func (x *DeleteCertificateResponse) String() string {
 func (*DeleteCertificateResponse) ProtoMessage() {}
 
 func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[26]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1995,7 @@ func (x *DeleteCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCertificateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{26}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{29}
 }
 
 type ListCertificatesRequest struct {
@@ -1867,7 +2008,7 @@ type ListCertificatesRequest struct {
 
 func (x *ListCertificatesRequest) Reset() {
 	*x = ListCertificatesRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +2020,7 @@ func (x *ListCertificatesRequest) String() string {
 func (*ListCertificatesRequest) ProtoMessage() {}
 
 func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[27]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +2033,7 @@ func (x *ListCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ListCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{27}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListCertificatesRequest) GetPageSize() uint32 {
@@ -1919,7 +2060,7 @@ type ListCertificatesResponse struct {
 
 func (x *ListCertificatesResponse) Reset() {
 	*x = ListCertificatesResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[28]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2072,7 @@ func (x *ListCertificatesResponse) String() string {
 func (*ListCertificatesResponse) ProtoMessage() {}
 
 func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[28]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2085,7 @@ func (x *ListCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ListCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{28}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListCertificatesResponse) GetCertificates() []*Certificate {
@@ -1972,7 +2113,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[29]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2125,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[29]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2138,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{29}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -2023,7 +2164,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[30]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2176,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_hostnamepb_hostname_proto_msgTypes[30]
+	mi := &file_api_hostnamepb_hostname_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2189,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{30}
+	return file_api_hostnamepb_hostname_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -2175,7 +2316,15 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\rdeployment_id\x18\x02 \x01(\tR\fdeploymentId\x12\x13\n" +
 	"\x04host\x18\xec\x04 \x01(\tR\x04host\"\"\n" +
 	"\x0eGetURLResponse\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\"\x86\x01\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\"\x16\n" +
+	"\x14ListVisitableRequest\"K\n" +
+	"\x15ListVisitableResponse\x122\n" +
+	"\x05sites\x18\x01 \x03(\v2\x1c.waypoint.hostname.VisitableR\x05sites\"c\n" +
+	"\tVisitable\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url\x12\x1f\n" +
+	"\vneeds_login\x18\x03 \x01(\bR\n" +
+	"needsLogin\"\x86\x01\n" +
 	"\x12ReserveURLsRequest\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x120\n" +
 	"\x05fence\x18\x02 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x19\n" +
@@ -2221,8 +2370,7 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\rChallengeType\x12\x17\n" +
 	"\x13CHALLENGE_TYPE_HTTP\x10\x00\x12\x1b\n" +
 	"\x17CHALLENGE_TYPE_TLS_ALPN\x10\x01\x12\x16\n" +
-	"\x12CHALLENGE_TYPE_DNS\x10\x022\xc3\n" +
-	"\n" +
+	"\x12CHALLENGE_TYPE_DNS\x10\x022\xb6\v\n" +
 	"\x0fHostnameService\x12i\n" +
 	"\vAddHostname\x12%.waypoint.hostname.AddHostnameRequest\x1a&.waypoint.hostname.AddHostnameResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x04\x12q\n" +
@@ -2238,7 +2386,9 @@ const file_api_hostnamepb_hostname_proto_rawDesc = "" +
 	"\vSetSettings\x12%.waypoint.hostname.SetSettingsRequest\x1a&.waypoint.hostname.SetSettingsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12^\n" +
 	"\x06GetURL\x12 .waypoint.hostname.GetURLRequest\x1a!.waypoint.hostname.GetURLResponse\"\x0f\xea\xe0\x18\v\n" +
-	"\x01\x02\x10\x02\x18\x01 \x01(\t\x12i\n" +
+	"\x01\x02\x10\x02\x18\x01 \x01(\t\x12q\n" +
+	"\rListVisitable\x12'.waypoint.hostname.ListVisitableRequest\x1a(.waypoint.hostname.ListVisitableResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02\x18\x01(\t\x12i\n" +
 	"\vReserveURLs\x12%.waypoint.hostname.ReserveURLsRequest\x1a&.waypoint.hostname.ReserveURLsResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x06\x10\x02(\x04\x12r\n" +
 	"\x0eAddCertificate\x12(.waypoint.hostname.AddCertificateRequest\x1a).waypoint.hostname.AddCertificateResponse\"\v\xea\xe0\x18\a\n" +
@@ -2264,7 +2414,7 @@ func file_api_hostnamepb_hostname_proto_rawDescGZIP() []byte {
 }
 
 var file_api_hostnamepb_hostname_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_api_hostnamepb_hostname_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(DNSState)(0),                     // 0: waypoint.hostname.DNSState
 	(HTTPSState)(0),                   // 1: waypoint.hostname.HTTPSState
@@ -2290,81 +2440,88 @@ var file_api_hostnamepb_hostname_proto_goTypes = []any{
 	(*SetSettingsResponse)(nil),       // 21: waypoint.hostname.SetSettingsResponse
 	(*GetURLRequest)(nil),             // 22: waypoint.hostname.GetURLRequest
 	(*GetURLResponse)(nil),            // 23: waypoint.hostname.GetURLResponse
-	(*ReserveURLsRequest)(nil),        // 24: waypoint.hostname.ReserveURLsRequest
-	(*ReserveURLsResponse)(nil),       // 25: waypoint.hostname.ReserveURLsResponse
-	(*AddCertificateRequest)(nil),     // 26: waypoint.hostname.AddCertificateRequest
-	(*AddCertificateResponse)(nil),    // 27: waypoint.hostname.AddCertificateResponse
-	(*DeleteCertificateRequest)(nil),  // 28: waypoint.hostname.DeleteCertificateRequest
-	(*DeleteCertificateResponse)(nil), // 29: waypoint.hostname.DeleteCertificateResponse
-	(*ListCertificatesRequest)(nil),   // 30: waypoint.hostname.ListCertificatesRequest
-	(*ListCertificatesResponse)(nil),  // 31: waypoint.hostname.ListCertificatesResponse
-	(*DrainRequest)(nil),              // 32: waypoint.hostname.DrainRequest
-	(*DrainResponse)(nil),             // 33: waypoint.hostname.DrainResponse
-	(*apppb.Ref)(nil),                 // 34: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),     // 35: google.protobuf.Timestamp
-	(*deploymentpb.SiteStatus)(nil),   // 36: waypoint.deployment.SiteStatus
-	(*deploymentpb.Fence)(nil),        // 37: waypoint.deployment.Fence
+	(*ListVisitableRequest)(nil),      // 24: waypoint.hostname.ListVisitableRequest
+	(*ListVisitableResponse)(nil),     // 25: waypoint.hostname.ListVisitableResponse
+	(*Visitable)(nil),                 // 26: waypoint.hostname.Visitable
+	(*ReserveURLsRequest)(nil),        // 27: waypoint.hostname.ReserveURLsRequest
+	(*ReserveURLsResponse)(nil),       // 28: waypoint.hostname.ReserveURLsResponse
+	(*AddCertificateRequest)(nil),     // 29: waypoint.hostname.AddCertificateRequest
+	(*AddCertificateResponse)(nil),    // 30: waypoint.hostname.AddCertificateResponse
+	(*DeleteCertificateRequest)(nil),  // 31: waypoint.hostname.DeleteCertificateRequest
+	(*DeleteCertificateResponse)(nil), // 32: waypoint.hostname.DeleteCertificateResponse
+	(*ListCertificatesRequest)(nil),   // 33: waypoint.hostname.ListCertificatesRequest
+	(*ListCertificatesResponse)(nil),  // 34: waypoint.hostname.ListCertificatesResponse
+	(*DrainRequest)(nil),              // 35: waypoint.hostname.DrainRequest
+	(*DrainResponse)(nil),             // 36: waypoint.hostname.DrainResponse
+	(*apppb.Ref)(nil),                 // 37: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),     // 38: google.protobuf.Timestamp
+	(*deploymentpb.SiteStatus)(nil),   // 39: waypoint.deployment.SiteStatus
+	(*deploymentpb.Fence)(nil),        // 40: waypoint.deployment.Fence
 }
 var file_api_hostnamepb_hostname_proto_depIdxs = []int32{
-	34, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
-	35, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
+	37, // 0: waypoint.hostname.Hostname.app:type_name -> waypoint.app.Ref
+	38, // 1: waypoint.hostname.Hostname.created_at:type_name -> google.protobuf.Timestamp
 	7,  // 2: waypoint.hostname.Hostname.paths:type_name -> waypoint.hostname.Path
-	36, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
+	39, // 3: waypoint.hostname.Hostname.site:type_name -> waypoint.deployment.SiteStatus
 	4,  // 4: waypoint.hostname.Hostname.dns:type_name -> waypoint.hostname.DNSCheck
 	6,  // 5: waypoint.hostname.Hostname.https:type_name -> waypoint.hostname.HTTPSStatus
 	0,  // 6: waypoint.hostname.DNSCheck.state:type_name -> waypoint.hostname.DNSState
 	5,  // 7: waypoint.hostname.DNSCheck.records:type_name -> waypoint.hostname.DNSRecord
-	35, // 8: waypoint.hostname.DNSCheck.since:type_name -> google.protobuf.Timestamp
+	38, // 8: waypoint.hostname.DNSCheck.since:type_name -> google.protobuf.Timestamp
 	1,  // 9: waypoint.hostname.HTTPSStatus.state:type_name -> waypoint.hostname.HTTPSState
-	35, // 10: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
-	35, // 11: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	35, // 12: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	35, // 13: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
-	35, // 14: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
-	35, // 15: waypoint.hostname.Certificate.first_issued_at:type_name -> google.protobuf.Timestamp
+	38, // 10: waypoint.hostname.Path.created_at:type_name -> google.protobuf.Timestamp
+	38, // 11: waypoint.hostname.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	38, // 12: waypoint.hostname.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	38, // 13: waypoint.hostname.Certificate.created_at:type_name -> google.protobuf.Timestamp
+	38, // 14: waypoint.hostname.Certificate.retry_at:type_name -> google.protobuf.Timestamp
+	38, // 15: waypoint.hostname.Certificate.first_issued_at:type_name -> google.protobuf.Timestamp
 	2,  // 16: waypoint.hostname.Challenge.type:type_name -> waypoint.hostname.ChallengeType
-	34, // 17: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
-	34, // 18: waypoint.hostname.AddPortHostnameRequest.app:type_name -> waypoint.app.Ref
+	37, // 17: waypoint.hostname.AddHostnameRequest.app:type_name -> waypoint.app.Ref
+	37, // 18: waypoint.hostname.AddPortHostnameRequest.app:type_name -> waypoint.app.Ref
 	3,  // 19: waypoint.hostname.AddHostnameResponse.hostname:type_name -> waypoint.hostname.Hostname
-	34, // 20: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
+	37, // 20: waypoint.hostname.ListHostnamesRequest.app:type_name -> waypoint.app.Ref
 	3,  // 21: waypoint.hostname.ListHostnamesResponse.hostnames:type_name -> waypoint.hostname.Hostname
 	8,  // 22: waypoint.hostname.GetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
 	8,  // 23: waypoint.hostname.SetSettingsRequest.settings:type_name -> waypoint.hostname.Settings
 	8,  // 24: waypoint.hostname.SetSettingsResponse.settings:type_name -> waypoint.hostname.Settings
-	34, // 25: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
-	34, // 26: waypoint.hostname.ReserveURLsRequest.app:type_name -> waypoint.app.Ref
-	37, // 27: waypoint.hostname.ReserveURLsRequest.fence:type_name -> waypoint.deployment.Fence
-	9,  // 28: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
-	9,  // 29: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
-	11, // 30: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
-	12, // 31: waypoint.hostname.HostnameService.AddPortHostname:input_type -> waypoint.hostname.AddPortHostnameRequest
-	14, // 32: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
-	16, // 33: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
-	18, // 34: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
-	20, // 35: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
-	22, // 36: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
-	24, // 37: waypoint.hostname.HostnameService.ReserveURLs:input_type -> waypoint.hostname.ReserveURLsRequest
-	26, // 38: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
-	28, // 39: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
-	30, // 40: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
-	32, // 41: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
-	13, // 42: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
-	13, // 43: waypoint.hostname.HostnameService.AddPortHostname:output_type -> waypoint.hostname.AddHostnameResponse
-	15, // 44: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
-	17, // 45: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
-	19, // 46: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
-	21, // 47: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
-	23, // 48: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
-	25, // 49: waypoint.hostname.HostnameService.ReserveURLs:output_type -> waypoint.hostname.ReserveURLsResponse
-	27, // 50: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
-	29, // 51: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
-	31, // 52: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
-	33, // 53: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
-	42, // [42:54] is the sub-list for method output_type
-	30, // [30:42] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	37, // 25: waypoint.hostname.GetURLRequest.app:type_name -> waypoint.app.Ref
+	26, // 26: waypoint.hostname.ListVisitableResponse.sites:type_name -> waypoint.hostname.Visitable
+	37, // 27: waypoint.hostname.Visitable.app:type_name -> waypoint.app.Ref
+	37, // 28: waypoint.hostname.ReserveURLsRequest.app:type_name -> waypoint.app.Ref
+	40, // 29: waypoint.hostname.ReserveURLsRequest.fence:type_name -> waypoint.deployment.Fence
+	9,  // 30: waypoint.hostname.AddCertificateResponse.certificate:type_name -> waypoint.hostname.Certificate
+	9,  // 31: waypoint.hostname.ListCertificatesResponse.certificates:type_name -> waypoint.hostname.Certificate
+	11, // 32: waypoint.hostname.HostnameService.AddHostname:input_type -> waypoint.hostname.AddHostnameRequest
+	12, // 33: waypoint.hostname.HostnameService.AddPortHostname:input_type -> waypoint.hostname.AddPortHostnameRequest
+	14, // 34: waypoint.hostname.HostnameService.DeleteHostname:input_type -> waypoint.hostname.DeleteHostnameRequest
+	16, // 35: waypoint.hostname.HostnameService.ListHostnames:input_type -> waypoint.hostname.ListHostnamesRequest
+	18, // 36: waypoint.hostname.HostnameService.GetSettings:input_type -> waypoint.hostname.GetSettingsRequest
+	20, // 37: waypoint.hostname.HostnameService.SetSettings:input_type -> waypoint.hostname.SetSettingsRequest
+	22, // 38: waypoint.hostname.HostnameService.GetURL:input_type -> waypoint.hostname.GetURLRequest
+	24, // 39: waypoint.hostname.HostnameService.ListVisitable:input_type -> waypoint.hostname.ListVisitableRequest
+	27, // 40: waypoint.hostname.HostnameService.ReserveURLs:input_type -> waypoint.hostname.ReserveURLsRequest
+	29, // 41: waypoint.hostname.HostnameService.AddCertificate:input_type -> waypoint.hostname.AddCertificateRequest
+	31, // 42: waypoint.hostname.HostnameService.DeleteCertificate:input_type -> waypoint.hostname.DeleteCertificateRequest
+	33, // 43: waypoint.hostname.HostnameService.ListCertificates:input_type -> waypoint.hostname.ListCertificatesRequest
+	35, // 44: waypoint.hostname.HostnameService.Drain:input_type -> waypoint.hostname.DrainRequest
+	13, // 45: waypoint.hostname.HostnameService.AddHostname:output_type -> waypoint.hostname.AddHostnameResponse
+	13, // 46: waypoint.hostname.HostnameService.AddPortHostname:output_type -> waypoint.hostname.AddHostnameResponse
+	15, // 47: waypoint.hostname.HostnameService.DeleteHostname:output_type -> waypoint.hostname.DeleteHostnameResponse
+	17, // 48: waypoint.hostname.HostnameService.ListHostnames:output_type -> waypoint.hostname.ListHostnamesResponse
+	19, // 49: waypoint.hostname.HostnameService.GetSettings:output_type -> waypoint.hostname.GetSettingsResponse
+	21, // 50: waypoint.hostname.HostnameService.SetSettings:output_type -> waypoint.hostname.SetSettingsResponse
+	23, // 51: waypoint.hostname.HostnameService.GetURL:output_type -> waypoint.hostname.GetURLResponse
+	25, // 52: waypoint.hostname.HostnameService.ListVisitable:output_type -> waypoint.hostname.ListVisitableResponse
+	28, // 53: waypoint.hostname.HostnameService.ReserveURLs:output_type -> waypoint.hostname.ReserveURLsResponse
+	30, // 54: waypoint.hostname.HostnameService.AddCertificate:output_type -> waypoint.hostname.AddCertificateResponse
+	32, // 55: waypoint.hostname.HostnameService.DeleteCertificate:output_type -> waypoint.hostname.DeleteCertificateResponse
+	34, // 56: waypoint.hostname.HostnameService.ListCertificates:output_type -> waypoint.hostname.ListCertificatesResponse
+	36, // 57: waypoint.hostname.HostnameService.Drain:output_type -> waypoint.hostname.DrainResponse
+	45, // [45:58] is the sub-list for method output_type
+	32, // [32:45] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_hostnamepb_hostname_proto_init() }
@@ -2379,7 +2536,7 @@ func file_api_hostnamepb_hostname_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_hostnamepb_hostname_proto_rawDesc), len(file_api_hostnamepb_hostname_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

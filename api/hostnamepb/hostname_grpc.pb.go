@@ -28,6 +28,7 @@ const (
 	HostnameService_GetSettings_FullMethodName       = "/waypoint.hostname.HostnameService/GetSettings"
 	HostnameService_SetSettings_FullMethodName       = "/waypoint.hostname.HostnameService/SetSettings"
 	HostnameService_GetURL_FullMethodName            = "/waypoint.hostname.HostnameService/GetURL"
+	HostnameService_ListVisitable_FullMethodName     = "/waypoint.hostname.HostnameService/ListVisitable"
 	HostnameService_ReserveURLs_FullMethodName       = "/waypoint.hostname.HostnameService/ReserveURLs"
 	HostnameService_AddCertificate_FullMethodName    = "/waypoint.hostname.HostnameService/AddCertificate"
 	HostnameService_DeleteCertificate_FullMethodName = "/waypoint.hostname.HostnameService/DeleteCertificate"
@@ -51,6 +52,9 @@ type HostnameServiceClient interface {
 	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*SetSettingsResponse, error)
 	// GetURL returns the URL at which a browser reaches an app or a deployment.
 	GetURL(ctx context.Context, in *GetURLRequest, opts ...grpc.CallOption) (*GetURLResponse, error)
+	// ListVisitable returns the apps whose login the caller passes, and the public apps in the default workspaces of the
+	// caller's projects. It exists since release 0.7.
+	ListVisitable(ctx context.Context, in *ListVisitableRequest, opts ...grpc.CallOption) (*ListVisitableResponse, error)
 	// ReserveURLs returns the URLs that apps have, or will have once they are deployed. It assigns their names for that.
 	ReserveURLs(ctx context.Context, in *ReserveURLsRequest, opts ...grpc.CallOption) (*ReserveURLsResponse, error)
 	// AddCertificate adds a certificate for all hosts that it names, or replaces the one with
@@ -141,6 +145,16 @@ func (c *hostnameServiceClient) GetURL(ctx context.Context, in *GetURLRequest, o
 	return out, nil
 }
 
+func (c *hostnameServiceClient) ListVisitable(ctx context.Context, in *ListVisitableRequest, opts ...grpc.CallOption) (*ListVisitableResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListVisitableResponse)
+	err := c.cc.Invoke(ctx, HostnameService_ListVisitable_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostnameServiceClient) ReserveURLs(ctx context.Context, in *ReserveURLsRequest, opts ...grpc.CallOption) (*ReserveURLsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReserveURLsResponse)
@@ -207,6 +221,9 @@ type HostnameServiceServer interface {
 	SetSettings(context.Context, *SetSettingsRequest) (*SetSettingsResponse, error)
 	// GetURL returns the URL at which a browser reaches an app or a deployment.
 	GetURL(context.Context, *GetURLRequest) (*GetURLResponse, error)
+	// ListVisitable returns the apps whose login the caller passes, and the public apps in the default workspaces of the
+	// caller's projects. It exists since release 0.7.
+	ListVisitable(context.Context, *ListVisitableRequest) (*ListVisitableResponse, error)
 	// ReserveURLs returns the URLs that apps have, or will have once they are deployed. It assigns their names for that.
 	ReserveURLs(context.Context, *ReserveURLsRequest) (*ReserveURLsResponse, error)
 	// AddCertificate adds a certificate for all hosts that it names, or replaces the one with
@@ -247,6 +264,9 @@ func (UnimplementedHostnameServiceServer) SetSettings(context.Context, *SetSetti
 }
 func (UnimplementedHostnameServiceServer) GetURL(context.Context, *GetURLRequest) (*GetURLResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetURL not implemented")
+}
+func (UnimplementedHostnameServiceServer) ListVisitable(context.Context, *ListVisitableRequest) (*ListVisitableResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListVisitable not implemented")
 }
 func (UnimplementedHostnameServiceServer) ReserveURLs(context.Context, *ReserveURLsRequest) (*ReserveURLsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReserveURLs not implemented")
@@ -410,6 +430,24 @@ func _HostnameService_GetURL_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostnameService_ListVisitable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListVisitableRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostnameServiceServer).ListVisitable(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostnameService_ListVisitable_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostnameServiceServer).ListVisitable(ctx, req.(*ListVisitableRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostnameService_ReserveURLs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReserveURLsRequest)
 	if err := dec(in); err != nil {
@@ -534,6 +572,10 @@ var HostnameService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetURL",
 			Handler:    _HostnameService_GetURL_Handler,
+		},
+		{
+			MethodName: "ListVisitable",
+			Handler:    _HostnameService_ListVisitable_Handler,
 		},
 		{
 			MethodName: "ReserveURLs",

@@ -2344,17 +2344,19 @@ func (x *Job) GetProgressedAt() *timestamppb.Timestamp {
 
 // Report is what an init job has found out about a project. Its lists have sentences, unless they say otherwise.
 type Report struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Files         []string               `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"` // names of those that describe the project
-	Apps          []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`   // names
-	Reach         []string               `protobuf:"bytes,3,rep,name=reach,proto3" json:"reach,omitempty"` // how the apps of Compose files are reached
-	Survives      []string               `protobuf:"bytes,4,rep,name=survives,proto3" json:"survives,omitempty"`
-	Backups       []string               `protobuf:"bytes,5,rep,name=backups,proto3" json:"backups,omitempty"`
-	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Refused       []string               `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`        // by "up", besides missing values
-	Inputs        []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`          // the required ones first
-	Commit        string                 `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`          // that was checked; empty unless the files are from a repository
-	Rehearsal     *Rehearsal             `protobuf:"bytes,1010,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"` // the only field that a rehearsal sets
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Files     []string               `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"` // names of those that describe the project
+	Apps      []string               `protobuf:"bytes,2,rep,name=apps,proto3" json:"apps,omitempty"`   // names
+	Reach     []string               `protobuf:"bytes,3,rep,name=reach,proto3" json:"reach,omitempty"` // how the apps of Compose files are reached
+	Survives  []string               `protobuf:"bytes,4,rep,name=survives,proto3" json:"survives,omitempty"`
+	Backups   []string               `protobuf:"bytes,5,rep,name=backups,proto3" json:"backups,omitempty"`
+	Warnings  []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Refused   []string               `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`        // by "up", besides missing values
+	Inputs    []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`          // the required ones first
+	Commit    string                 `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`          // that was checked; empty unless the files are from a repository
+	Rehearsal *Rehearsal             `protobuf:"bytes,1010,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"` // the only field that a rehearsal sets
+	// access has a sentence for each mount of an app, and for each of its powers over the machine. Since release 0.7.
+	Access        []string `protobuf:"bytes,1100,rep,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2455,6 +2457,13 @@ func (x *Report) GetCommit() string {
 func (x *Report) GetRehearsal() *Rehearsal {
 	if x != nil {
 		return x.Rehearsal
+	}
+	return nil
+}
+
+func (x *Report) GetAccess() []string {
+	if x != nil {
+		return x.Access
 	}
 	return nil
 }
@@ -3645,7 +3654,7 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\alimited\x18\x90\x03 \x01(\bR\alimited\x12\x1b\n" +
 	"\bconfined\x18\xb0\x04 \x01(\bR\bconfined\x12*\n" +
 	"\x10tested_workspace\x18\x84\a \x01(\tR\x0ftestedWorkspace\x12@\n" +
-	"\rprogressed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fprogressedAt\"\x8c\x03\n" +
+	"\rprogressed_at\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fprogressedAt\"\xb1\x03\n" +
 	"\x06Report\x12 \n" +
 	"\x05files\x18\x01 \x03(\tB\n" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x05files\x12\x1e\n" +
@@ -3663,7 +3672,9 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\arefused\x122\n" +
 	"\x06inputs\x18\b \x03(\v2\x13.waypoint.job.InputB\x05\x80\xe1\x18\x80\x02R\x06inputs\x12\x16\n" +
 	"\x06commit\x18\t \x01(\tR\x06commit\x126\n" +
-	"\trehearsal\x18\xf2\a \x01(\v2\x17.waypoint.job.RehearsalR\trehearsal\"\xb4\x03\n" +
+	"\trehearsal\x18\xf2\a \x01(\v2\x17.waypoint.job.RehearsalR\trehearsal\x12#\n" +
+	"\x06access\x18\xcc\b \x03(\tB\n" +
+	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\x06access\"\xb4\x03\n" +
 	"\tRehearsal\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x01R\aseconds\x128\n" +
 	"\x05paths\x18\x02 \x03(\v2\x1c.waypoint.job.Rehearsal.PathB\x04\x80\xe1\x18@R\x05paths\x12\x17\n" +

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -34,6 +36,11 @@ func (x *Preview) LastPush() time.Time { return cmp.Or(x.GetPushedAt(), x.GetUpd
 // ComparePushes orders previews by their last pushes, the oldest first.
 func ComparePushes(a, b *Preview) int {
 	return cmp.Or(a.LastPush().Compare(b.LastPush()), cmp.Compare(a.GetNumber(), b.GetNumber()))
+}
+
+// Agrees reports whether the settings stay as they are for a project file with a block, which is nil if it has none.
+func (x *Settings) Agrees(block *Settings) bool {
+	return proto.Equal(x, block) || (block == nil && x.GetBySwitch())
 }
 
 // Describe says in a sentence whether previews are on, and with which data. The receiver is nil if they are off.

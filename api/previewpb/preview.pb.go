@@ -150,6 +150,9 @@ type Settings struct {
 	MemoryBytes   int64  `protobuf:"varint,710,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	CpuMillicores uint32 `protobuf:"varint,711,opt,name=cpu_millicores,json=cpuMillicores,proto3" json:"cpu_millicores,omitempty"`
 	PidsLimit     uint32 `protobuf:"varint,712,opt,name=pids_limit,json=pidsLimit,proto3" json:"pids_limit,omitempty"`
+	// by_switch says that a user has turned previews on, and not a "preview" block. Such a block replaces these settings,
+	// but its absence does not. Since node version 9.
+	BySwitch      bool `protobuf:"varint,1100,opt,name=by_switch,json=bySwitch,proto3" json:"by_switch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +255,13 @@ func (x *Settings) GetPidsLimit() uint32 {
 		return x.PidsLimit
 	}
 	return 0
+}
+
+func (x *Settings) GetBySwitch() bool {
+	if x != nil {
+		return x.BySwitch
+	}
+	return false
 }
 
 // Preview is a workspace that shows a pull request. A workspace without this record is no preview, whatever its name.
@@ -1174,7 +1184,7 @@ var File_api_previewpb_preview_proto protoreflect.FileDescriptor
 
 const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x02\n" +
+	"\x1bapi/previewpb/preview.proto\x12\x10waypoint.preview\x1a\x19api/policypb/policy.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x02\n" +
 	"\bSettings\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12$\n" +
 	"\aprepare\x18\x02 \x03(\tB\n" +
@@ -1188,7 +1198,8 @@ const file_api_previewpb_preview_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\xc6\x05 \x01(\x03R\vmemoryBytes\x12&\n" +
 	"\x0ecpu_millicores\x18\xc7\x05 \x01(\rR\rcpuMillicores\x12\x1e\n" +
 	"\n" +
-	"pids_limit\x18\xc8\x05 \x01(\rR\tpidsLimit\"\xfc\x06\n" +
+	"pids_limit\x18\xc8\x05 \x01(\rR\tpidsLimit\x12\x1c\n" +
+	"\tby_switch\x18\xcc\b \x01(\bR\bbySwitch\"\xfc\x06\n" +
 	"\aPreview\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +

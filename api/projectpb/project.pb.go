@@ -763,8 +763,9 @@ type StoredFiles struct {
 	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`    // Files; empty in answers
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // that the project had when they were stored
 	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	IsTemplate    bool                   `protobuf:"varint,5,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"`    // the project began with stored files, so they are read as by "waypoint init -from"
-	IsProposal    bool                   `protobuf:"varint,1020,opt,name=is_proposal,json=isProposal,proto3" json:"is_proposal,omitempty"` // a job has stored them, and no user has changed them
+	IsTemplate    bool                   `protobuf:"varint,5,opt,name=is_template,json=isTemplate,proto3" json:"is_template,omitempty"`       // the project began with stored files, so they are read as by "waypoint init -from"
+	IsProposal    bool                   `protobuf:"varint,1020,opt,name=is_proposal,json=isProposal,proto3" json:"is_proposal,omitempty"`    // a job has stored them, and no user has changed them
+	FromCatalog   bool                   `protobuf:"varint,1100,opt,name=from_catalog,json=fromCatalog,proto3" json:"from_catalog,omitempty"` // see Files; since node version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -841,6 +842,13 @@ func (x *StoredFiles) GetIsProposal() bool {
 	return false
 }
 
+func (x *StoredFiles) GetFromCatalog() bool {
+	if x != nil {
+		return x.FromCatalog
+	}
+	return false
+}
+
 // Protection says how a cluster protects the data of its projects.
 type Protection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -904,8 +912,11 @@ func (x *Protection) GetVolumeCopies() uint32 {
 
 // Files are the contents of stored files.
 type Files struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Texts         map[string]string      `protobuf:"bytes,1,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name, without directories
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Texts map[string]string      `protobuf:"bytes,1,rep,name=texts,proto3" json:"texts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name, without directories
+	// from_catalog says that the files are a stranger's template. The jobs that read them are confined, also after later
+	// edits. It needs node version 9.
+	FromCatalog   bool `protobuf:"varint,1100,opt,name=from_catalog,json=fromCatalog,proto3" json:"from_catalog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -945,6 +956,13 @@ func (x *Files) GetTexts() map[string]string {
 		return x.Texts
 	}
 	return nil
+}
+
+func (x *Files) GetFromCatalog() bool {
+	if x != nil {
+		return x.FromCatalog
+	}
+	return false
 }
 
 // Allowances are the kinds of power over their machines that an admin has given to the apps of a project.
@@ -3220,7 +3238,7 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\x06sample\x18\x05 \x01(\rR\x06sample\">\n" +
 	"\x12AbandonedWorkspace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\"\xd3\x01\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\xf7\x01\n" +
 	"\vStoredFiles\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x18\n" +
@@ -3230,16 +3248,18 @@ const file_api_projectpb_project_proto_rawDesc = "" +
 	"\vis_template\x18\x05 \x01(\bR\n" +
 	"isTemplate\x12 \n" +
 	"\vis_proposal\x18\xfc\a \x01(\bR\n" +
-	"isProposal\"l\n" +
+	"isProposal\x12\"\n" +
+	"\ffrom_catalog\x18\xcc\b \x01(\bR\vfromCatalog\"l\n" +
 	"\n" +
 	"Protection\x12\x1d\n" +
 	"\n" +
 	"has_bucket\x18\x01 \x01(\bR\thasBucket\x12\x1a\n" +
 	"\bmachines\x18\x02 \x01(\rR\bmachines\x12#\n" +
-	"\rvolume_copies\x18\x03 \x01(\rR\fvolumeCopies\"\x87\x01\n" +
+	"\rvolume_copies\x18\x03 \x01(\rR\fvolumeCopies\"\xab\x01\n" +
 	"\x05Files\x12D\n" +
 	"\x05texts\x18\x01 \x03(\v2\".waypoint.project.Files.TextsEntryB\n" +
-	"\xf8\xe0\x18\x80\x80\x10\x80\xe1\x18\x10R\x05texts\x1a8\n" +
+	"\xf8\xe0\x18\x80\x80\x10\x80\xe1\x18\x10R\x05texts\x12\"\n" +
+	"\ffrom_catalog\x18\xcc\b \x01(\bR\vfromCatalog\x1a8\n" +
 	"\n" +
 	"TextsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

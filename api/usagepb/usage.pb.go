@@ -527,11 +527,14 @@ func (x *TrafficResponse) GetSilentNodes() []string {
 
 // Traffic has the requests at the URLs of an app. Each list of counts has an entry for every step, oldest first.
 type Traffic struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Requests      []uint64               `protobuf:"varint,2,rep,packed,name=requests,proto3" json:"requests,omitempty"`
-	Errors        []uint64               `protobuf:"varint,3,rep,packed,name=errors,proto3" json:"errors,omitempty"` // answers with a status of 500 or above
-	Latency       []*LatencyBucket       `protobuf:"bytes,4,rep,name=latency,proto3" json:"latency,omitempty"`       // fastest first; ListTraffic leaves them out
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	App       *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Requests  []uint64               `protobuf:"varint,2,rep,packed,name=requests,proto3" json:"requests,omitempty"`
+	Errors    []uint64               `protobuf:"varint,3,rep,packed,name=errors,proto3" json:"errors,omitempty"`                        // answers with a status of 500 or above
+	Latency   []*LatencyBucket       `protobuf:"bytes,4,rep,name=latency,proto3" json:"latency,omitempty"`                              // fastest first; ListTraffic leaves them out
+	SlowestMs []uint32               `protobuf:"varint,5,rep,packed,name=slowest_ms,json=slowestMs,proto3" json:"slowest_ms,omitempty"` // after which the slowest answer of each step began; 0: unknown
+	// paths are those with slow or failed requests in this hour and the one before, in no order. Each node keeps a few dozen.
+	Paths         []*Path `protobuf:"bytes,6,rep,name=paths,proto3" json:"paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +597,89 @@ func (x *Traffic) GetLatency() []*LatencyBucket {
 	return nil
 }
 
+func (x *Traffic) GetSlowestMs() []uint32 {
+	if x != nil {
+		return x.SlowestMs
+	}
+	return nil
+}
+
+func (x *Traffic) GetPaths() []*Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+// Path counts the slow and the failed requests for a path. If the app has many such paths, the counts may be too low.
+type Path struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`                    // with ":id" in place of each segment that looks like an ID
+	Errors        uint64                 `protobuf:"varint,2,opt,name=errors,proto3" json:"errors,omitempty"`               // answers with a status of 500 or above
+	Slow          uint64                 `protobuf:"varint,3,opt,name=slow,proto3" json:"slow,omitempty"`                   // answers that began after 250 ms or more
+	SlowMs        uint64                 `protobuf:"varint,4,opt,name=slow_ms,json=slowMs,proto3" json:"slow_ms,omitempty"` // the sum of their times
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Path) Reset() {
+	*x = Path{}
+	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Path) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Path) ProtoMessage() {}
+
+func (x *Path) ProtoReflect() protoreflect.Message {
+	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Path.ProtoReflect.Descriptor instead.
+func (*Path) Descriptor() ([]byte, []int) {
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Path) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Path) GetErrors() uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *Path) GetSlow() uint64 {
+	if x != nil {
+		return x.Slow
+	}
+	return 0
+}
+
+func (x *Path) GetSlowMs() uint64 {
+	if x != nil {
+		return x.SlowMs
+	}
+	return 0
+}
+
 // LatencyBucket counts the answers that began within a time, and not within that of the bucket before.
 type LatencyBucket struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -605,7 +691,7 @@ type LatencyBucket struct {
 
 func (x *LatencyBucket) Reset() {
 	*x = LatencyBucket{}
-	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	mi := &file_api_usagepb_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +703,7 @@ func (x *LatencyBucket) String() string {
 func (*LatencyBucket) ProtoMessage() {}
 
 func (x *LatencyBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_api_usagepb_usage_proto_msgTypes[10]
+	mi := &file_api_usagepb_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +716,7 @@ func (x *LatencyBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatencyBucket.ProtoReflect.Descriptor instead.
 func (*LatencyBucket) Descriptor() ([]byte, []int) {
-	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{10}
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LatencyBucket) GetWithin() *durationpb.Duration {
@@ -660,7 +746,7 @@ type TrafficLocalRequest struct {
 
 func (x *TrafficLocalRequest) Reset() {
 	*x = TrafficLocalRequest{}
-	mi := &file_api_usagepb_usage_proto_msgTypes[11]
+	mi := &file_api_usagepb_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +758,7 @@ func (x *TrafficLocalRequest) String() string {
 func (*TrafficLocalRequest) ProtoMessage() {}
 
 func (x *TrafficLocalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_usagepb_usage_proto_msgTypes[11]
+	mi := &file_api_usagepb_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +771,7 @@ func (x *TrafficLocalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficLocalRequest.ProtoReflect.Descriptor instead.
 func (*TrafficLocalRequest) Descriptor() ([]byte, []int) {
-	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{11}
+	return file_api_usagepb_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TrafficLocalRequest) GetApp() *apppb.Ref {
@@ -760,12 +846,20 @@ const file_api_usagepb_usage_proto_rawDesc = "" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
 	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12+\n" +
 	"\x04apps\x18\x03 \x03(\v2\x17.waypoint.usage.TrafficR\x04apps\x12!\n" +
-	"\fsilent_nodes\x18\x04 \x03(\tR\vsilentNodes\"\x9b\x01\n" +
+	"\fsilent_nodes\x18\x04 \x03(\tR\vsilentNodes\"\xe6\x01\n" +
 	"\aTraffic\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1a\n" +
 	"\brequests\x18\x02 \x03(\x04R\brequests\x12\x16\n" +
 	"\x06errors\x18\x03 \x03(\x04R\x06errors\x127\n" +
-	"\alatency\x18\x04 \x03(\v2\x1d.waypoint.usage.LatencyBucketR\alatency\"\\\n" +
+	"\alatency\x18\x04 \x03(\v2\x1d.waypoint.usage.LatencyBucketR\alatency\x12\x1d\n" +
+	"\n" +
+	"slowest_ms\x18\x05 \x03(\rR\tslowestMs\x12*\n" +
+	"\x05paths\x18\x06 \x03(\v2\x14.waypoint.usage.PathR\x05paths\"_\n" +
+	"\x04Path\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x12\n" +
+	"\x04slow\x18\x03 \x01(\x04R\x04slow\x12\x17\n" +
+	"\aslow_ms\x18\x04 \x01(\x04R\x06slowMs\"\\\n" +
 	"\rLatencyBucket\x121\n" +
 	"\x06within\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06within\x12\x18\n" +
 	"\aanswers\x18\x02 \x03(\x04R\aanswers\"\xcb\x01\n" +
@@ -803,7 +897,7 @@ func file_api_usagepb_usage_proto_rawDescGZIP() []byte {
 	return file_api_usagepb_usage_proto_rawDescData
 }
 
-var file_api_usagepb_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_api_usagepb_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_api_usagepb_usage_proto_goTypes = []any{
 	(*ListRequest)(nil),           // 0: waypoint.usage.ListRequest
 	(*ListResponse)(nil),          // 1: waypoint.usage.ListResponse
@@ -815,56 +909,58 @@ var file_api_usagepb_usage_proto_goTypes = []any{
 	(*ListTrafficRequest)(nil),    // 7: waypoint.usage.ListTrafficRequest
 	(*TrafficResponse)(nil),       // 8: waypoint.usage.TrafficResponse
 	(*Traffic)(nil),               // 9: waypoint.usage.Traffic
-	(*LatencyBucket)(nil),         // 10: waypoint.usage.LatencyBucket
-	(*TrafficLocalRequest)(nil),   // 11: waypoint.usage.TrafficLocalRequest
-	nil,                           // 12: waypoint.usage.ListLocalResponse.InstancesEntry
-	(*apppb.Ref)(nil),             // 13: waypoint.app.Ref
-	(*entrypointpb.Usage)(nil),    // 14: waypoint.entrypoint.Usage
-	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Path)(nil),                  // 10: waypoint.usage.Path
+	(*LatencyBucket)(nil),         // 11: waypoint.usage.LatencyBucket
+	(*TrafficLocalRequest)(nil),   // 12: waypoint.usage.TrafficLocalRequest
+	nil,                           // 13: waypoint.usage.ListLocalResponse.InstancesEntry
+	(*apppb.Ref)(nil),             // 14: waypoint.app.Ref
+	(*entrypointpb.Usage)(nil),    // 15: waypoint.entrypoint.Usage
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 }
 var file_api_usagepb_usage_proto_depIdxs = []int32{
-	13, // 0: waypoint.usage.ListRequest.app:type_name -> waypoint.app.Ref
+	14, // 0: waypoint.usage.ListRequest.app:type_name -> waypoint.app.Ref
 	2,  // 1: waypoint.usage.ListResponse.instances:type_name -> waypoint.usage.Instance
-	13, // 2: waypoint.usage.Instance.app:type_name -> waypoint.app.Ref
-	14, // 3: waypoint.usage.Instance.usage:type_name -> waypoint.entrypoint.Usage
-	13, // 4: waypoint.usage.HistoryRequest.app:type_name -> waypoint.app.Ref
-	15, // 5: waypoint.usage.HistoryRequest.span:type_name -> google.protobuf.Duration
-	15, // 6: waypoint.usage.HistoryResponse.step:type_name -> google.protobuf.Duration
+	14, // 2: waypoint.usage.Instance.app:type_name -> waypoint.app.Ref
+	15, // 3: waypoint.usage.Instance.usage:type_name -> waypoint.entrypoint.Usage
+	14, // 4: waypoint.usage.HistoryRequest.app:type_name -> waypoint.app.Ref
+	16, // 5: waypoint.usage.HistoryRequest.span:type_name -> google.protobuf.Duration
+	16, // 6: waypoint.usage.HistoryResponse.step:type_name -> google.protobuf.Duration
 	5,  // 7: waypoint.usage.HistoryResponse.peaks:type_name -> waypoint.usage.Peak
-	16, // 8: waypoint.usage.Peak.start:type_name -> google.protobuf.Timestamp
-	14, // 9: waypoint.usage.Peak.usage:type_name -> waypoint.entrypoint.Usage
-	12, // 10: waypoint.usage.ListLocalResponse.instances:type_name -> waypoint.usage.ListLocalResponse.InstancesEntry
-	13, // 11: waypoint.usage.ListTrafficRequest.app:type_name -> waypoint.app.Ref
-	16, // 12: waypoint.usage.TrafficResponse.start:type_name -> google.protobuf.Timestamp
-	15, // 13: waypoint.usage.TrafficResponse.step:type_name -> google.protobuf.Duration
+	17, // 8: waypoint.usage.Peak.start:type_name -> google.protobuf.Timestamp
+	15, // 9: waypoint.usage.Peak.usage:type_name -> waypoint.entrypoint.Usage
+	13, // 10: waypoint.usage.ListLocalResponse.instances:type_name -> waypoint.usage.ListLocalResponse.InstancesEntry
+	14, // 11: waypoint.usage.ListTrafficRequest.app:type_name -> waypoint.app.Ref
+	17, // 12: waypoint.usage.TrafficResponse.start:type_name -> google.protobuf.Timestamp
+	16, // 13: waypoint.usage.TrafficResponse.step:type_name -> google.protobuf.Duration
 	9,  // 14: waypoint.usage.TrafficResponse.apps:type_name -> waypoint.usage.Traffic
-	13, // 15: waypoint.usage.Traffic.app:type_name -> waypoint.app.Ref
-	10, // 16: waypoint.usage.Traffic.latency:type_name -> waypoint.usage.LatencyBucket
-	15, // 17: waypoint.usage.LatencyBucket.within:type_name -> google.protobuf.Duration
-	13, // 18: waypoint.usage.TrafficLocalRequest.app:type_name -> waypoint.app.Ref
-	16, // 19: waypoint.usage.TrafficLocalRequest.start:type_name -> google.protobuf.Timestamp
-	15, // 20: waypoint.usage.TrafficLocalRequest.step:type_name -> google.protobuf.Duration
-	14, // 21: waypoint.usage.ListLocalResponse.InstancesEntry.value:type_name -> waypoint.entrypoint.Usage
-	0,  // 22: waypoint.usage.UsageService.List:input_type -> waypoint.usage.ListRequest
-	3,  // 23: waypoint.usage.UsageService.History:input_type -> waypoint.usage.HistoryRequest
-	3,  // 24: waypoint.usage.UsageService.TrafficHistory:input_type -> waypoint.usage.HistoryRequest
-	7,  // 25: waypoint.usage.UsageService.ListTraffic:input_type -> waypoint.usage.ListTrafficRequest
-	11, // 26: waypoint.usage.UsageService.TrafficLocal:input_type -> waypoint.usage.TrafficLocalRequest
-	0,  // 27: waypoint.usage.UsageService.ListLocal:input_type -> waypoint.usage.ListRequest
-	3,  // 28: waypoint.usage.UsageService.HistoryLocal:input_type -> waypoint.usage.HistoryRequest
-	1,  // 29: waypoint.usage.UsageService.List:output_type -> waypoint.usage.ListResponse
-	4,  // 30: waypoint.usage.UsageService.History:output_type -> waypoint.usage.HistoryResponse
-	8,  // 31: waypoint.usage.UsageService.TrafficHistory:output_type -> waypoint.usage.TrafficResponse
-	8,  // 32: waypoint.usage.UsageService.ListTraffic:output_type -> waypoint.usage.TrafficResponse
-	8,  // 33: waypoint.usage.UsageService.TrafficLocal:output_type -> waypoint.usage.TrafficResponse
-	6,  // 34: waypoint.usage.UsageService.ListLocal:output_type -> waypoint.usage.ListLocalResponse
-	4,  // 35: waypoint.usage.UsageService.HistoryLocal:output_type -> waypoint.usage.HistoryResponse
-	29, // [29:36] is the sub-list for method output_type
-	22, // [22:29] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	14, // 15: waypoint.usage.Traffic.app:type_name -> waypoint.app.Ref
+	11, // 16: waypoint.usage.Traffic.latency:type_name -> waypoint.usage.LatencyBucket
+	10, // 17: waypoint.usage.Traffic.paths:type_name -> waypoint.usage.Path
+	16, // 18: waypoint.usage.LatencyBucket.within:type_name -> google.protobuf.Duration
+	14, // 19: waypoint.usage.TrafficLocalRequest.app:type_name -> waypoint.app.Ref
+	17, // 20: waypoint.usage.TrafficLocalRequest.start:type_name -> google.protobuf.Timestamp
+	16, // 21: waypoint.usage.TrafficLocalRequest.step:type_name -> google.protobuf.Duration
+	15, // 22: waypoint.usage.ListLocalResponse.InstancesEntry.value:type_name -> waypoint.entrypoint.Usage
+	0,  // 23: waypoint.usage.UsageService.List:input_type -> waypoint.usage.ListRequest
+	3,  // 24: waypoint.usage.UsageService.History:input_type -> waypoint.usage.HistoryRequest
+	3,  // 25: waypoint.usage.UsageService.TrafficHistory:input_type -> waypoint.usage.HistoryRequest
+	7,  // 26: waypoint.usage.UsageService.ListTraffic:input_type -> waypoint.usage.ListTrafficRequest
+	12, // 27: waypoint.usage.UsageService.TrafficLocal:input_type -> waypoint.usage.TrafficLocalRequest
+	0,  // 28: waypoint.usage.UsageService.ListLocal:input_type -> waypoint.usage.ListRequest
+	3,  // 29: waypoint.usage.UsageService.HistoryLocal:input_type -> waypoint.usage.HistoryRequest
+	1,  // 30: waypoint.usage.UsageService.List:output_type -> waypoint.usage.ListResponse
+	4,  // 31: waypoint.usage.UsageService.History:output_type -> waypoint.usage.HistoryResponse
+	8,  // 32: waypoint.usage.UsageService.TrafficHistory:output_type -> waypoint.usage.TrafficResponse
+	8,  // 33: waypoint.usage.UsageService.ListTraffic:output_type -> waypoint.usage.TrafficResponse
+	8,  // 34: waypoint.usage.UsageService.TrafficLocal:output_type -> waypoint.usage.TrafficResponse
+	6,  // 35: waypoint.usage.UsageService.ListLocal:output_type -> waypoint.usage.ListLocalResponse
+	4,  // 36: waypoint.usage.UsageService.HistoryLocal:output_type -> waypoint.usage.HistoryResponse
+	30, // [30:37] is the sub-list for method output_type
+	23, // [23:30] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_api_usagepb_usage_proto_init() }
@@ -878,7 +974,7 @@ func file_api_usagepb_usage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_usagepb_usage_proto_rawDesc), len(file_api_usagepb_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
