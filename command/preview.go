@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"waypoint/api/apppb"
 	"waypoint/api/previewpb"
 	"waypoint/api/projectpb"
@@ -129,7 +127,7 @@ func applyPreviews(
 	ctx context.Context, env *cli.Env, cc cli.Conn, p *projectpb.Project, file *projectfile.Outline,
 ) error {
 	settings, err := projectfile.LoadPreviews(file.Path, projectfile.Options{Name: file.Name, Given: file.Shell})
-	if err != nil || proto.Equal(settings, p.GetPreviews()) {
+	if err != nil || p.GetPreviews().Agrees(settings) {
 		return err
 	}
 	if main := p.GetSource().MainBranch(); main != nil {

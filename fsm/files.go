@@ -31,13 +31,16 @@ func applyFiles(o *op, row *projectpb.Project, c *commandpb.ProjectApply) error 
 	if c.GetDeleteFiles() {
 		row.Files = nil
 	}
+	// An edit leaves most of a stranger's text as it is, so it must not end the confinement.
+	isFromCatalog := row.GetFiles().GetFromCatalog() || (c.GetFiles().GetFromCatalog() && o.active(nodeVersion9))
 	if c.GetFiles() != nil {
 		row.Files = &projectpb.StoredFiles{
-			Names:      c.GetFiles().GetNames(),
-			Sealed:     c.GetFiles().GetSealed(),
-			Version:    row.GetVersion() + 1,
-			UpdatedAt:  o.now,
-			IsTemplate: isTemplate,
+			Names:       c.GetFiles().GetNames(),
+			Sealed:      c.GetFiles().GetSealed(),
+			Version:     row.GetVersion() + 1,
+			UpdatedAt:   o.now,
+			IsTemplate:  isTemplate,
+			FromCatalog: isFromCatalog,
 		}
 	}
 	if row.GetFiles() != nil && row.GetSource() != nil {

@@ -9,6 +9,7 @@ import (
 	"waypoint/api/databasepb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/volumepb"
 	"waypoint/errs"
@@ -143,4 +144,23 @@ func TestALimitedTokenGetsNoVolumesOfADatabaseByASimilarID(t *testing.T) {
 	m.ok(create("1ABCDEFGH", "default"))
 	m.refused(errs.AlreadyExists, create("2abcdefgh", "staging"))
 	m.ok(create("2ZBCDEFGH", "staging"))
+}
+
+func TestATemplateStaysConfinedForAdminsAndAfterEdits(t *testing.T) {
+	m := newConfinedShop(t)
+	storeAndCheck := func(job string, fromCatalog, wantConfined bool) {
+		t.Helper()
+		files := &projectpb.StoredFiles{Names: []string{"compose.yaml"}, Sealed: []byte(job), FromCatalog: fromCatalog}
+		m.ok(m.do(&commandpb.ProjectApply{Name: "shop", Files: files}))
+		m.ok(m.do(&commandpb.JobSubmit{Id: job, Spec: &jobpb.Spec{
+			Operation: jobpb.Operation_OPERATION_INIT, Project: "shop", Workspace: "default",
+			FilesVersion: m.store.Read().Project("shop").GetFiles().GetVersion(),
+		}}))
+		m.wantConfined(job, &runnerpb.Runner{}, wantConfined)
+	}
+	storeAndCheck("own", false, false)
+	storeAndCheck("template", true, true)
+	storeAndCheck("edited", false, true)
+	m.ok(m.do(allowShop(allowance.OfConfined(), nil)))
+	storeAndCheck("allowed", false, false)
 }

@@ -67,7 +67,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 		CreatedAt: o.now,
 		Actor:     actor,
 		Limited:   o.caller.isLimited(),
-		Confined:  isCausedByLimitedToken(o, c.GetSpec()),
+		Confined:  isCausedByLimitedToken(o, c.GetSpec()) || readsCatalogTemplate(o, c.GetSpec()),
 	}
 	if err := beginRestore(o, row); err != nil {
 		return nil, err
@@ -96,6 +96,7 @@ func submit(o *op, c *commandpb.JobSubmit, actor *actorpb.Actor) (*commandpb.Res
 	}
 	state.Put(o.WriteTx, row)
 	announceJob(o, row)
+	noteFirstCommit(o, row.GetSpec())
 	return done(c.GetId()), nil
 }
 

@@ -37,6 +37,11 @@ func isCausedByLimitedToken(o *op, spec *jobpb.Spec) bool {
 	return o.hasLimitedToken() || (isForPush && o.Project(spec.GetProject()).GetSourceConfined())
 }
 
+// readsCatalogTemplate reports whether a job would run what the author of a template has written, whoever submits it.
+func readsCatalogTemplate(o *op, spec *jobpb.Spec) bool {
+	return spec.GetFilesVersion() != 0 && o.Project(spec.GetProject()).GetFiles().GetFromCatalog()
+}
+
 // isConfined reports whether the caller must leave alone what all workspaces share. Other jobs record some of that
 // from their project file.
 func (o *op) isConfined() bool {

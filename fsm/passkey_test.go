@@ -182,3 +182,22 @@ func (d drawer) passkeys() proto.Message {
 	session := d.m.passkeySession(d.id("session"), token, d.id("passkey"))
 	return &commandpb.PasskeyLogin{Session: session, SignCount: pick[uint32](d, "count", 0, 1, 2)}
 }
+
+func TestDescendantsAreFoundAfterTheTokensBetweenWerePruned(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.do(developerToken("bob")))
+	m.ok(m.as("bob", developerToken("first")))
+	m.ok(m.as("first", developerToken("second")))
+	m.ok(m.as("second", developerToken("third")))
+	m.ok(m.do(&commandpb.TokenRevoke{Id: "first"}))
+	m.ok(m.do(&commandpb.TokenRevoke{Id: "second"}))
+	m.pruneAfter(31 * 24 * time.Hour)
+	if m.store.Read().Token("second") != nil || !m.works("third") {
+		t.Fatal("the revoked tokens must be gone, and the last one must work")
+	}
+
+	m.ok(m.do(&commandpb.TokenRevoke{Id: "bob", Descendants: true}))
+	if m.works("third") {
+		t.Error("a token that descends from bob's still works")
+	}
+}

@@ -36,10 +36,18 @@ func previewConfigure(o *op, c *commandpb.PreviewConfigure) (*commandpb.Result, 
 	}
 	project := proto.CloneOf(o.Project(c.GetProject()))
 	job := o.caller.job
+	old, next := project.GetPreviews(), c.GetSettings()
+	usesSwitch := (old.GetBySwitch() || next.GetBySwitch()) && o.active(nodeVersion9)
+	// A user flips the switch only while no block decides.
+	flipsSwitch := usesSwitch && job == nil && (old == nil || old.GetBySwitch()) && (next == nil || next.GetBySwitch())
 	switch {
 	case job != nil && !o.ConfiguresPreviews(job):
 		return nil, errs.New(errs.PermissionDenied, "the preview block of job %s does not count", job.GetId())
-	case job == nil && project.GetSource().MainBranch() != nil:
+	case usesSwitch && job != nil && next == nil: // The project file has no block, as before.
+		return unchanged(c.GetProject()), nil
+	case usesSwitch && next.GetBySwitch() && !flipsSwitch:
+		return nil, errs.New(errs.Conflict, "the preview block of project %q has turned previews on: change that block", c.GetProject())
+	case job == nil && !flipsSwitch && project.GetSource().MainBranch() != nil:
 		return nil, errs.New(errs.Conflict,
 			"project %q takes its preview block from the branch that workspace %s follows: push the block there",
 			c.GetProject(), project.GetSource().MainBranch().GetWorkspace())

@@ -43,7 +43,7 @@ func prune(o *op, c *commandpb.Prune) (*commandpb.Result, error) {
 	if c.GetExecSessionsKeep() > 0 {
 		p.noteRemoved(drop(o, o.ExecSessionsBeyond(int(c.GetExecSessionsKeep()), p.limit)))
 	}
-	p.noteRemoved(drop(o, o.TokensEndedBefore(o.position.time.Add(-tokenAge), p.limit)))
+	p.removeTokens()
 	if o.active(nodeVersion2) {
 		p.removeOperations(c)
 	}
@@ -55,6 +55,15 @@ func prune(o *op, c *commandpb.Prune) (*commandpb.Result, error) {
 func (p *pruning) noteRemoved(rows int) {
 	p.removed += rows
 	p.more = p.more || rows >= p.limit
+}
+
+// removeTokens removes the records of tokens that ended long ago.
+func (p *pruning) removeTokens() {
+	ended := p.o.TokensEndedBefore(p.o.position.time.Add(-tokenAge), p.limit)
+	if len(ended) > 0 && p.o.active(nodeVersion9) {
+		passOnDescendants(p.o, ended)
+	}
+	p.noteRemoved(drop(p.o, ended))
 }
 
 // removeDetached removes the instances and runners that were last seen before the cutoff.

@@ -191,6 +191,24 @@ func followBranch(o *op, row *projectpb.Project, move *gitpb.Move, actor *actorp
 	return err
 }
 
+// noteFirstCommit remembers the commit with which a user deploys a branch that no poll has seen yet. Otherwise the first
+// poll would deploy that commit again.
+func noteFirstCommit(o *op, spec *jobpb.Spec) {
+	isUp := spec.GetOperation() == jobpb.Operation_OPERATION_UP && spec.GetApp() == "" && !spec.GetRehearsal()
+	from := spec.GetSource()
+	if !o.active(nodeVersion9) || o.caller.token == nil || !isUp || from.GetCommit() == "" {
+		return
+	}
+	row := proto.CloneOf(o.Project(spec.GetProject()))
+	source := row.GetSource()
+	branch := branchOf(source, spec.GetWorkspace())
+	isOfBranch := from.GetUrl() == source.GetUrl() && from.GetPath() == source.GetPath() && from.GetRef() == branch.GetRef()
+	if branch != nil && branch.GetCommit() == "" && isOfBranch {
+		branch.Commit = from.GetCommit()
+		state.Put(o.WriteTx, row)
+	}
+}
+
 // sourceAsk asks for a poll. The leader polls when it sees that more polls were asked for than answered.
 func sourceAsk(o *op, c *commandpb.SourceAsk) (*commandpb.Result, error) {
 	project := o.Project(c.GetProject())

@@ -9,8 +9,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/commandpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/previewpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -115,4 +117,40 @@ func TestProblemsAndRequestsOfPolls(t *testing.T) {
 	if s := m.source(); s.GetProblem() != "" || s.GetProblemSince() != nil || s.GetAnswered() != 2 {
 		t.Errorf("the source is %v", s)
 	}
+}
+
+func TestTheFirstPollDoesNotRepeatAUsersDeployment(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.applySource(&gitpb.Source{Url: repoURL, Branches: []*gitpb.Branch{follows("default", "main")}}))
+	m.ok(m.do(&commandpb.JobSubmit{Id: "reviewed", Spec: &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default",
+		Source: &deploymentpb.Source{Url: repoURL, Ref: "main", Commit: "a"},
+	}}))
+	m.unchanged(m.report(&gitpb.Report{Moves: []*gitpb.Move{moved(follows("default", "main"), "a", "again")}}))
+	m.ok(m.report(&gitpb.Report{Moves: []*gitpb.Move{moved(follows("default", "main"), "b", "pushed")}}))
+	if m.store.Read().Job("pushed") == nil {
+		t.Error("the next commit is not deployed")
+	}
+}
+
+func TestASwitchDecidesAboutPreviewsUntilABlockDoes(t *testing.T) {
+	m := newShop(t)
+	m.ok(m.applySource(&gitpb.Source{Url: repoURL, Branches: []*gitpb.Branch{follows("default", "main")}}))
+	set := func(settings *previewpb.Settings) *commandpb.PreviewConfigure {
+		return &commandpb.PreviewConfigure{Project: "shop", Settings: settings}
+	}
+	on, block := &previewpb.Settings{BySwitch: true, Limit: 5}, &previewpb.Settings{Limit: 2}
+	m.ok(m.do(set(on)))
+	m.ok(m.do(set(nil)))
+	m.ok(m.do(set(on)))
+	m.refused(errs.Conflict, m.do(set(block)))
+
+	push := m.startAlone("push", &jobpb.Spec{
+		Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "default",
+		Source: &deploymentpb.Source{Url: repoURL, Ref: "main"},
+	})
+	m.unchanged(m.as(push, set(nil)))
+	m.ok(m.as(push, set(block)))
+	m.refused(errs.Conflict, m.do(set(on)))
+	m.refused(errs.Conflict, m.do(set(nil)))
 }

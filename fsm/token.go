@@ -118,6 +118,36 @@ func tokenRevoke(o *op, c *commandpb.TokenRevoke) (*commandpb.Result, error) {
 	return result, nil
 }
 
+// passOnDescendants is called before the records of tokens are removed. The user tokens that those have created then
+// count as created by their nearest ancestor, so that revoking the descendants of that ancestor still finds them.
+func passOnDescendants(o *op, removed []*authpb.Token) {
+	creators := map[string]string{}
+	for _, token := range removed {
+		creators[token.GetId()] = token.GetCreatedBy()
+	}
+
+	for _, token := range o.Tokens() {
+		// A session must end with its token, and not pass to another one.
+		if token.GetKind() != authpb.TokenKind_TOKEN_KIND_USER || token.GetSession() {
+			continue
+		}
+		ancestor := token.GetCreatedBy()
+		for range removed { // No chain is longer.
+			next, isRemoved := creators[ancestor]
+			if !isRemoved {
+				break
+			}
+			ancestor = next
+		}
+		// The first token of a chain may name no token as its creator, but single sign-on, which has a meaning.
+		if ancestor != token.GetCreatedBy() && o.Token(ancestor) != nil {
+			row := proto.CloneOf(token)
+			row.CreatedBy = ancestor
+			state.Put(o.WriteTx, row)
+		}
+	}
+}
+
 // revoke revokes a token. It reports false if the token was revoked before.
 func revoke(o *op, token *authpb.Token) bool {
 	if token.GetRevokedAt() != nil {

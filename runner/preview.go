@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
 	"waypoint/api/runnerpb"
@@ -50,7 +48,7 @@ func (s previewStage) begin(ctx context.Context, apps []*projectfile.App) error 
 func (s previewStage) configure(ctx context.Context) error {
 	known := s.Registration
 	settings := s.project.Previews
-	if proto.Equal(settings, known.GetPreviews()) || s.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
+	if known.GetPreviews().Agrees(settings) || s.Spec.GetOperation() != jobpb.Operation_OPERATION_UP {
 		return nil
 	}
 	if !known.GetConfiguresPreviews() {

@@ -22,7 +22,8 @@ const (
 	Privileged   = "privileged"
 )
 
-// These allowances matter only for confined jobs, which are those of previews and of limited tokens.
+// These allowances matter only for confined jobs, which are those of previews, of templates from a catalog, and of
+// limited tokens.
 const (
 	Directories      = "directories"       // files and directories of the machine in containers
 	MachineAddresses = "machine-addresses" // link-local addresses and the ports of the machines
@@ -58,6 +59,8 @@ func Forbidden(has *projectpb.Allowances) []string {
 func DescribeConfined(project *projectpb.Project) string {
 	forbidden := Forbidden(project.GetAllowances())
 	switch {
+	case len(forbidden) > 0 && project.GetFiles().GetFromCatalog():
+		return "template, previews and limited tokens may not use " + strings.Join(forbidden, ", ")
 	case len(forbidden) > 0:
 		return "previews and limited tokens may not use " + strings.Join(forbidden, ", ")
 	case project.GetAllowances().GetConfines():
@@ -129,6 +132,6 @@ func Remedy(project string, names []string) string {
 
 // Refuse returns the error for a confined job that needs an allowance. What is a noun, such as "the network proxy".
 func Refuse(project, name, what string) error {
-	return errs.New(errs.PermissionDenied, "previews and limited tokens may not use %s: %s",
+	return errs.New(errs.PermissionDenied, "templates, previews and limited tokens may not use %s: %s",
 		what, Remedy(project, []string{name}))
 }

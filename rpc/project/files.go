@@ -32,6 +32,9 @@ func (s *Service) checkSupported(ctx context.Context, req *projectpb.ApplyProjec
 	if len(req.GetSource().GetWatch()) > 0 && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 9 {
 		return errs.New(errs.Unimplemented, `-watch needs release 0.7 on all servers: see "waypoint operator upgrade check"`)
 	}
+	if req.GetFiles().GetFromCatalog() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 9 {
+		return errs.New(errs.Unimplemented, "only release 0.7 confines templates: finish the upgrade of the servers first")
+	}
 	return nil
 }
 
@@ -48,7 +51,7 @@ func (s *Service) sealFiles(ctx context.Context, req *projectpb.ApplyProjectRequ
 		return nil, nil
 	}
 	texts := req.GetFiles().GetTexts()
-	stored := &projectpb.StoredFiles{Names: slices.Sorted(maps.Keys(texts))}
+	stored := &projectpb.StoredFiles{Names: slices.Sorted(maps.Keys(texts)), FromCatalog: req.GetFiles().GetFromCatalog()}
 	size := 0
 	for _, name := range stored.GetNames() {
 		if !fileName.MatchString(name) || name == ".git" {

@@ -1,6 +1,6 @@
 // Package catalog finds the templates in a repository that is laid out like that of Coolify or of Dokploy. Strangers
 // have written every file, so it bounds all that it reads and follows no symbolic link. It must not know the cluster,
-// nor what a Compose file means.
+// nor what the services of a Compose file mean.
 package catalog
 
 import (
@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
 
 	"waypoint/api/catalogpb"
 	"waypoint/api/projectpb"
@@ -142,8 +144,24 @@ func addFiles(t *catalogpb.Template, repository fs.FS, name string) error {
 		return fmt.Errorf(`its files have more than %d KiB: use "waypoint init -from"`, projectpb.MaxFiles>>10)
 	case !utf8.ValidString(t.GetCompose()) || !utf8.ValidString(t.GetManifest()):
 		return errors.New("its files are not text in UTF-8")
+	case !hasServices(files[0].Content):
+		return errors.New("it is not a Compose file with services")
 	}
 	return nil
+}
+
+// hasServices reports whether a text is a Compose file. A project file can run commands, so no catalog may offer one.
+func hasServices(text []byte) bool {
+	var file yaml.Node
+	if yaml.Unmarshal(text, &file) != nil || len(file.Content) == 0 || file.Content[0].Kind != yaml.MappingNode {
+		return false
+	}
+	for pair := range slices.Chunk(file.Content[0].Content, 2) {
+		if pair[0].Value == "services" {
+			return true
+		}
+	}
+	return false
 }
 
 // describe adds the texts, the link and the logo, whose path is relative to logoDir. It leaves out what is unusable.

@@ -111,7 +111,7 @@ func TestTheNumberAndTheSizeOfAllTemplatesAreBounded(t *testing.T) {
 		}
 	}
 	const fitting = catalogpb.MaxBytes / projectpb.MaxFiles
-	got, skipped, err := read(t, many(fitting+1, strings.Repeat("x", projectpb.MaxFiles)))
+	got, skipped, err := read(t, many(fitting+1, services+strings.Repeat("#", projectpb.MaxFiles-len(services))))
 	if err != nil || len(got) != fitting || len(skipped) != 1 {
 		t.Errorf("got %d templates without %v, and %v", len(got), skipped, err)
 	}
@@ -164,5 +164,16 @@ func TestOtherFilesAreNoLogos(t *testing.T) {
 		if logo, format := logoOf([]byte(content)); logo != nil {
 			t.Errorf("the %s file gives a logo in %v", name, format)
 		}
+	}
+}
+
+func TestAProjectFileIsNoTemplate(t *testing.T) {
+	got, skipped, err := read(t, map[string]string{
+		"templates/compose/notes.yaml": "project = \"notes\"\nvariable \"title\" { command = [\"id\"] }\n",
+		"templates/compose/wiki.yaml":  services,
+	})
+	must.NoError(t, err)
+	if len(got) != 1 || got[0].GetId() != "wiki" || !strings.Contains(skipped["templates/compose/notes.yaml"], "not a Compose file") {
+		t.Errorf("got %v without %v, want only the Compose file", got, skipped)
 	}
 }
