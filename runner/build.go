@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"strings"
 
 	"waypoint/api/deploymentpb"
 	"waypoint/errs"
+	"waypoint/internal/headtail"
 	"waypoint/runner/job"
 	"waypoint/runner/plugin"
 	"waypoint/runner/projectfile"
@@ -37,7 +40,14 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 		return nil, fmt.Errorf("record the build: %w", err)
 	}
 	finish := &deploymentpb.FinishBuildRequest{Id: created.GetBuild().GetId(), Fence: s.Fence}
-	artifact, err := s.build(ctx)
+	var cause string
+	printed := headtail.New(keptBuildOutput)
+	artifact, err := s.build(ctx, printed)
+	if err != nil && ctx.Err() == nil {
+		output, _ := printed.Bytes(keptBuildOutput)
+		// Secrets are hidden first, because a shortened line might keep a part of one.
+		cause = buildCause(s.Log.Redact(string(output)))
+	}
 	if err == nil && s.app.Registry != nil {
 		artifact, err = s.push(ctx, artifact)
 	}
@@ -48,6 +58,9 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 		finish.Artifact, err = s.toRecord(artifact, name)
 	}
 	finish.Error = s.Log.ErrorText(err)
+	if !strings.Contains(finish.GetError(), cause) {
+		finish.Error = s.Log.RecordText(finish.GetError() + "\n" + cause)
+	}
 	recordCtx, cancel := job.RecordContext(ctx)
 	defer cancel()
 	finished, recordErr := s.deployments.FinishBuild(recordCtx, finish)
@@ -61,7 +74,7 @@ func (s buildStage) run(ctx context.Context) (*deploymentpb.Artifact, error) {
 }
 
 // build runs the stage "build" with its hooks.
-func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err error) {
+func (s buildStage) build(ctx context.Context, printed io.Writer) (artifact *plugin.Artifact, err error) {
 	err = s.Stage("build", s.app.Name, func() (string, error) {
 		builder, body, err := findPlugin(s.app.Build, s.config.Plugins.Builder)
 		if err != nil {
@@ -70,7 +83,8 @@ func (s buildStage) build(ctx context.Context) (artifact *plugin.Artifact, err e
 		if err := s.hooks(ctx, s.app.Build, projectfile.Before); err != nil {
 			return "", err
 		}
-		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: s.Output()})
+		output := io.MultiWriter(s.Output(), printed)
+		artifact, err = builder.Build(ctx, &plugin.BuildRequest{App: s.pluginApp(), Body: body, Output: output})
 		if err != nil {
 			return "", err
 		}

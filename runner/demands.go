@@ -55,6 +55,20 @@ func CheckAllowances(project string, demands map[string]plugin.Demands, granted 
 		strings.Join(lines, "; "), allowance.Remedy(project, allowance.Missing(needed, nil)))
 }
 
+// describeAccess returns a sentence for each power and each mount of the apps. The powers come first.
+func describeAccess(demands map[string]plugin.Demands) []string {
+	var powers, mounts []string
+	for _, app := range slices.Sorted(maps.Keys(demands)) {
+		for _, power := range demands[app].Powers {
+			powers = append(powers, fmt.Sprintf("%s gets %s, which is power over the machine.", app, power.Setting))
+		}
+		for _, mount := range demands[app].Mounts {
+			mounts = append(mounts, fmt.Sprintf("%s mounts %s.", app, mount))
+		}
+	}
+	return append(powers, mounts...)
+}
+
 // checkDemands refuses apps that need more than the project is allowed, or that no machine can run.
 func (p *pipeline) checkDemands(ctx context.Context, apps []*projectfile.App) error {
 	table := p.config.Plugins

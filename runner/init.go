@@ -96,6 +96,7 @@ func (s initStage) report(review *Review) *jobpb.Report {
 		Backups:  s.sentences(expected.Backups),
 		Warnings: s.sentences(slices.Concat(p.folder.warnings, review.Warnings, warnings)),
 		Refused:  s.sentences(refused),
+		Access:   s.sentences(describeAccess(review.Demands)),
 		Inputs:   reportedInputs(p.project.Inputs),
 		Commit:   p.folder.source.GetCommit(),
 	}

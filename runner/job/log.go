@@ -62,10 +62,13 @@ func (l *Log) Hide(secrets ...string) {
 	l.output.Hide(l.hidden)
 }
 
+// Redact masks the secrets in a text.
+func (l *Log) Redact(text string) string { return l.output.Text(text) }
+
 // RecordText prepares a text for a record that viewers read. It masks secrets and tokens, truncates the text, and makes
 // it valid UTF-8.
 func (l *Log) RecordText(text string) string {
-	text = l.output.Text(text)
+	text = l.Redact(text)
 	return strings.ToValidUTF8(token.Mask(text[:min(len(text), maxText)]), "?")
 }
 

@@ -10,6 +10,8 @@ type Demands struct {
 	Memory uint64
 	// Powers are the settings that need an allowance from an admin.
 	Powers []Power
+	// Mounts describe what the instances mount, such as "the volume data at /data".
+	Mounts []string
 	// Standalone says that the instances can run only on the runner's own machine.
 	Standalone bool
 }

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ const containedCapabilities = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL
 // Demands implements plugin.Demander.
 func (b *Body) Demands(app plugin.App) plugin.Demands {
 	a := b.access()
-	d := plugin.Demands{Placement: b.Placement, Standalone: a.isStandalone()}
+	d := plugin.Demands{Placement: b.Placement, Standalone: a.isStandalone(), Mounts: b.describeMounts()}
 	if app.PreviewLimits == nil { // A pull request must not decide where the volumes of production go.
 		d.Memory = b.reservedMemory()
 	}
@@ -48,6 +49,25 @@ func (b *Body) Demands(app plugin.App) plugin.Demands {
 	need(a.HostPID, allowance.Privileged, "the machine's processes")
 	need(a.HostIPC, allowance.Privileged, "the machine's shared memory")
 	return d
+}
+
+// describeMounts returns Demands.Mounts.
+func (b *Body) describeMounts() (all []string) {
+	add := func(kind string, mounts []string) {
+		for _, text := range mounts {
+			source, rest, _ := strings.Cut(text, ":")
+			target, options, _ := strings.Cut(rest, ":")
+			described := fmt.Sprintf("%s %s at %s", kind, source, target)
+			if slices.Contains(strings.Split(options, ","), "ro") {
+				described += ", read-only"
+			}
+			all = append(all, described)
+		}
+	}
+	add("the machine's path", b.Binds)
+	add("the external volume", b.ExternalVolumes)
+	add("the volume", b.Volumes)
+	return all
 }
 
 // reservedMemory returns the bytes of MemoryReservation, or 0 if that is no size.
