@@ -146,6 +146,10 @@ func (r *restoreRun) run(ctx context.Context, env *cli.Env, cc cli.Conn, sel *cl
 	for _, effect := range plan.GetEffects() {
 		fmt.Fprintln(env.Stderr, output.Escape(effect))
 	}
+	if names := plan.GetSuspended(); names != "" {
+		fmt.Fprintf(env.Stderr, "The access of %s ended with the project. To give it back, run: "+
+			"waypoint project apply %s -inherit=tokens\n", output.Escape(names), sel.Ref().GetProject())
+	}
 	if plan.GetQuestion() != "" {
 		warnOfChangedSecrets(ctx, env, cc, sel.Ref(), plan.GetAt().AsTime())
 		if err := r.approval.Confirm(env, plan.GetQuestion()); err != nil {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/api/configpb"
 	"waypoint/fsm/state"
 )
@@ -47,10 +49,12 @@ func sayChangedValues(p *planner) {
 // changedValues returns the changed names of a project, or the global ones, by whether their earlier values are kept.
 func changedValues(p *planner, project string) (kept, lost []string) {
 	sel := &configpb.Selection{Project: project, Workspace: p.Workspace}
+	returning := returningValues(p)
 	for _, c := range state.ValuesChangedSince(p.tx, sel, p.plan.GetAt().AsTime(), p.isAdmin, p.open) {
 		isNewSecret := c.Then.GetUnset() && c.Name.GetKind() == configpb.Kind_KIND_SECRET
 		switch {
 		case isNewSecret || c.Name.GetScope().GetWorkspace() == configpb.AllPreviews:
+		case c.Now == nil && project != "" && slices.Contains(returning, c.Name.GetName()):
 		case c.Then == nil:
 			lost = append(lost, c.Name.GetName())
 		default:
@@ -58,6 +62,36 @@ func changedValues(p *planner, project string) (kept, lost []string) {
 		}
 	}
 	return kept, lost
+}
+
+// returningValues names the values of a destroyed workspace that the restore brings back as they were at its time.
+func returningValues(p *planner) (names []string) {
+	c := restoredCheckpoint(p)
+	if c == nil {
+		return nil
+	}
+	add := func(name string, setAt *timestamppb.Timestamp) {
+		if !setAt.AsTime().After(p.plan.GetAt().AsTime()) {
+			names = append(names, name)
+		}
+	}
+
+	settings := p.tx.KeptSettings(c)
+	for _, secret := range settings.GetSecrets() {
+		add(secret.GetName(), secret.Current().GetCreatedAt())
+	}
+	withShared := isOfDestroyedProject(p, c) // Values for all workspaces have outlived a mere workspace.
+	for _, v := range settings.GetVariables() {
+		if withShared || v.GetScope().GetWorkspace() != "" {
+			add(v.GetName(), v.GetUpdatedAt())
+		}
+	}
+	for _, v := range settings.GetProjectVariables() {
+		if withShared {
+			add(v.GetName(), v.GetUpdatedAt())
+		}
+	}
+	return names
 }
 
 func listNames(names []string) string {
