@@ -287,7 +287,8 @@ func TestProblemsSuitTheClient(t *testing.T) {
 	defer answer.Body.Close()
 	body, _ := io.ReadAll(answer.Body)
 	if answer.StatusCode != http.StatusNotFound || !strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") ||
-		!strings.Contains(string(body), "No app is served") || strings.Contains(string(body), "a&b") {
+		!strings.Contains(string(body), "There is no site at") || strings.Contains(string(body), "a&b") ||
+		strings.Contains(string(body), "waypoint hostname") {
 		t.Errorf("%d %v\n%s", answer.StatusCode, answer.Header, body)
 	}
 }

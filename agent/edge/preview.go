@@ -46,7 +46,8 @@ func notPrepared(host string) *problem {
 	return &problem{
 		status: http.StatusServiceUnavailable,
 		title:  fmt.Sprintf("The preview at %s is not ready yet.", host),
-		text:   `It is served when it has been deployed and its data is prepared. See "waypoint preview list".`,
+		text:   "It is served when it has been deployed and its data is prepared.",
+		hint:   `See "waypoint preview list".`,
 	}
 }
 
@@ -56,7 +57,8 @@ func (e *Edge) needsLogin(to *route, r *http.Request) *problem {
 	p := &problem{
 		status: http.StatusForbidden,
 		title:  fmt.Sprintf("The site at %s needs a login.", to.host),
-		text: fmt.Sprintf(`Log in to the web UI, or open it with "waypoint open -workspace=%s -app=%s".`,
+		text:   "Log in with the account that you were invited to.",
+		hint: fmt.Sprintf(`Developers can also open it with "waypoint open -workspace=%s -app=%s".`,
 			to.app.ref.GetWorkspace(), to.app.ref.GetApp()),
 	}
 	if e.cfg.WebURL == nil {

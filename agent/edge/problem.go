@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"net/http"
@@ -14,8 +15,12 @@ import (
 type problem struct {
 	status int
 	title  string
-	text   string // what to do
-	login  string // the URL at which browsers can log in, if any
+	// heading replaces the title in browsers, if that has words for developers.
+	heading string
+	text    string // what a visitor can do
+	// hint is for developers, and may name a command. Browsers do not get it, because a site's customers read their page.
+	hint  string
+	login string // the URL at which browsers can log in, if any
 	// loginInNewTab keeps the page open, so that the browser can repeat its request.
 	loginInNewTab bool
 	reason        string // the reason in metrics and access logs; empty unless the app has failed or is in maintenance
@@ -25,9 +30,11 @@ func (p *problem) Error() string { return p.title }
 
 func unknownHost(host string) *problem {
 	return &problem{
-		status: http.StatusNotFound,
-		title:  fmt.Sprintf("No app is served at %q.", host),
-		text:   `List the URLs of your apps with "waypoint hostname list".`,
+		status:  http.StatusNotFound,
+		title:   fmt.Sprintf("No app is served at %q.", host),
+		heading: fmt.Sprintf("There is no site at %s.", host),
+		text:    "Check the address.",
+		hint:    `List the URLs of your apps with "waypoint hostname list".`,
 	}
 }
 
@@ -36,13 +43,16 @@ func noDeployment(host string, sequence uint64) *problem {
 		return &problem{
 			status: http.StatusNotFound,
 			title:  fmt.Sprintf("The deployment at %s does not exist or was destroyed.", host),
-			text:   `List those that run with "waypoint deployment list".`,
+			text:   "Check the address.",
+			hint:   `List those that run with "waypoint deployment list".`,
 		}
 	}
 	return &problem{
-		status: http.StatusServiceUnavailable,
-		title:  fmt.Sprintf("The app at %s has not been released.", host),
-		text:   `Release it with "waypoint up" or "waypoint release".`,
+		status:  http.StatusServiceUnavailable,
+		title:   fmt.Sprintf("The app at %s has not been released.", host),
+		heading: fmt.Sprintf("%s is not online yet.", host),
+		text:    "Try again later.",
+		hint:    `Release it with "waypoint up" or "waypoint release".`,
 	}
 }
 
@@ -50,7 +60,8 @@ func privateURL(host string) *problem {
 	return &problem{
 		status: http.StatusForbidden,
 		title:  fmt.Sprintf("%s is private.", host),
-		text:   `Open it with "waypoint open -deployment=VERSION".`,
+		text:   "Ask the site's developers for a link.",
+		hint:   `Open it with "waypoint open -deployment=VERSION".`,
 	}
 }
 
@@ -66,7 +77,8 @@ func foreignOrigin(host string) *problem {
 	return &problem{
 		status: http.StatusForbidden,
 		title:  fmt.Sprintf("A page of another site has sent this request to %s with your login.", host),
-		text:   `If that site may do so, its developers list it in "login_origins" of this app.`,
+		text:   "It was not carried out.",
+		hint:   `If that site may do so, its developers list it in "login_origins" of this app.`,
 	}
 }
 
@@ -74,24 +86,29 @@ func versionNeedsHTTPS(host string) *problem {
 	return &problem{
 		status: http.StatusForbidden,
 		title:  fmt.Sprintf("%s has no certificate, and its app is served only over HTTPS.", host),
-		text:   `The names of single versions need a wildcard certificate: see "waypoint help domains".`,
+		text:   "Use the site's usual address.",
+		hint:   `The names of single versions need a wildcard certificate: see "waypoint help domains".`,
 	}
 }
 
 func notReady(host string) *problem {
 	return &problem{
-		status: http.StatusServiceUnavailable,
-		title:  fmt.Sprintf("No instance of the app at %s is ready.", host),
-		text:   `Try again in a moment. "waypoint status" and "waypoint logs" tell its developers why.`,
-		reason: noInstanceReady,
+		status:  http.StatusServiceUnavailable,
+		title:   fmt.Sprintf("No instance of the app at %s is ready.", host),
+		heading: fmt.Sprintf("%s is not available right now.", host),
+		text:    "Try again in a moment.",
+		hint:    `"waypoint status" and "waypoint logs" tell its developers why.`,
+		reason:  noInstanceReady,
 	}
 }
 
 func starting() *problem {
 	return &problem{
-		status: http.StatusServiceUnavailable,
-		title:  "This server has not caught up with its cluster since it started.",
-		text:   `Try again in a moment. "waypoint operator members" tells its operators why.`,
+		status:  http.StatusServiceUnavailable,
+		title:   "This server has not caught up with its cluster since it started.",
+		heading: "This site is not available right now.",
+		text:    "Try again in a moment.",
+		hint:    `"waypoint operator members" tells its operators why.`,
 	}
 }
 
@@ -106,10 +123,12 @@ func tooBusy(host string) *problem {
 
 func brokenAnswer(host string) *problem {
 	return &problem{
-		status: http.StatusBadGateway,
-		title:  fmt.Sprintf("The app at %s closed the connection without a response.", host),
-		text:   `The request may have been carried out. "waypoint logs" tells its developers more.`,
-		reason: noAnswer,
+		status:  http.StatusBadGateway,
+		title:   fmt.Sprintf("The app at %s closed the connection without a response.", host),
+		heading: fmt.Sprintf("%s did not respond.", host),
+		text:    "The request may have been carried out.",
+		hint:    `"waypoint logs" tells its developers more.`,
+		reason:  noAnswer,
 	}
 }
 
@@ -118,7 +137,8 @@ func unconfirmed(host string) *problem {
 		status: http.StatusServiceUnavailable,
 		title:  fmt.Sprintf("The outcome of your request to %s is unknown.", host),
 		text: "The app responded, but its data could not be saved on a second machine. " +
-			`Check whether the request took effect before you repeat it. "waypoint status" tells its developers why.`,
+			"Check whether the request took effect before you repeat it.",
+		hint:   `"waypoint status" tells its developers why.`,
 		reason: notCopied,
 	}
 }
@@ -218,7 +238,7 @@ func (p *problem) write(w http.ResponseWriter, r *http.Request) {
 	if !strings.Contains(r.Header.Get("Accept"), "text/html") {
 		header.Set("Content-Type", "text/plain; charset=utf-8")
 		w.WriteHeader(p.status)
-		fmt.Fprintf(w, "%s\n%s\n", p.title, p.text)
+		fmt.Fprintf(w, "%s\n%s\n", p.title, strings.TrimSpace(p.text+" "+p.hint))
 		return
 	}
 	header.Set("Content-Type", "text/html; charset=utf-8")
@@ -234,7 +254,7 @@ func (p *problem) write(w http.ResponseWriter, r *http.Request) {
 	}
 	header.Set("Content-Security-Policy", policy)
 	w.WriteHeader(p.status)
-	fmt.Fprintf(w, page, http.StatusText(p.status), html.EscapeString(p.title), text, p.status)
+	fmt.Fprintf(w, page, http.StatusText(p.status), html.EscapeString(cmp.Or(p.heading, p.title)), text, p.status)
 }
 
 const page = `<!doctype html>
@@ -243,13 +263,18 @@ const page = `<!doctype html>
 <meta name="viewport" content="width=device-width">
 <title>%s</title>
 <style>
-  :root { color-scheme: light dark }
-  body { font: 16px/1.5 system-ui, sans-serif; max-width: 36rem; margin: 20vh auto; padding: 0 1.5rem }
-  h1 { font-size: 1.25rem }
-  small { opacity: .7 }
+  :root { color-scheme: light dark; color: light-dark(#16201B, #E6ECE8); background: light-dark(#F6F7F5, #0E1412) }
+  body { font: 16px/1.5 system-ui, sans-serif; max-width: 30rem; margin: 18vh auto; padding: 0 1rem }
+  main { padding: 2rem; border: 1px solid light-dark(#DDE1DC, #26302B); border-radius: 8px; background: light-dark(#FFF, #151C19) }
+  h1 { margin: 0; font-size: 1.25rem; line-height: 1.4; overflow-wrap: anywhere }
+  p, small { color: light-dark(#54615A, #9DAAA3) }
+  a { display: inline-block; padding: .6rem 1.5rem; border-radius: 6px; font-weight: 500; text-decoration: none }
+  a { color: light-dark(#FFF, #0E1412); background: light-dark(#0B6B57, #4FD1AE) }
 </style>
+<main>
 <h1>%s</h1>
 <p>%s</p>
-<small>%d, answered by Waypoint</small>
+<small>Status %d, from Waypoint</small>
+</main>
 </html>
 `

@@ -89,6 +89,7 @@ func (x *exchange) end(r *http.Request) {
 	x.endUse()
 	x.answer.pending.resolve(0, x.answer.started)
 	if x.route.app != nil {
+		x.route.app.outliers.observe(r, &x.answer, x.failure)
 		x.route.app.metrics.observe(&x.answer, x.failure)
 	}
 	if x.route.log == nil {

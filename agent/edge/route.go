@@ -57,6 +57,7 @@ type app struct {
 	// unconfirmed limits the warnings about answers that no copy has confirmed.
 	unconfirmed rate.Sometimes
 	outcomes    outcomes
+	outliers    outliers
 }
 
 // route returns the current route of a host. The host may be followed by one of its paths: "example.com/api".

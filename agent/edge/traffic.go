@@ -3,7 +3,9 @@ package edge
 import (
 	"context"
 	"maps"
+	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +17,28 @@ import (
 
 // trafficInterval divides the shortest step of the history, so that all steps have the same number of samples.
 const trafficInterval = 5 * time.Second
+
+// outliers has what the metrics of an app do not tell about its answers since the last sample.
+type outliers struct {
+	slowestMS atomic.Uint32
+	paths     usage.PathCounter
+}
+
+func (o *outliers) observe(r *http.Request, answer *answer, failure string) {
+	if answer.status == 0 {
+		return
+	}
+	took := answer.began.Sub(answer.started)
+	ms := uint32(took.Milliseconds()) + 1 // It is an upper bound.
+	for old := o.slowestMS.Load(); ms > old && !o.slowestMS.CompareAndSwap(old, ms); {
+		old = o.slowestMS.Load()
+	}
+
+	hasFailed := answer.status >= http.StatusInternalServerError && failure != maintenance
+	if hasFailed || took >= usage.SlowAnswer {
+		o.paths.Count(r.URL.EscapedPath(), hasFailed, took)
+	}
+}
 
 // Sampler copies the growth of an edge's metrics to a history, so that requests do no work for that history. It
 // also ages what Edge.Sites returns.
@@ -49,7 +73,10 @@ func (s *Sampler) sample() {
 		}
 		current[a] = a.metrics.counts()
 		if current[a] != s.last[a] {
-			s.History.Add(now, usage.AppOf(a.ref), current[a].Since(s.last[a]))
+			added := current[a].Since(s.last[a])
+			added.SlowestMS = a.outliers.slowestMS.Swap(0)
+			s.History.Add(now, usage.AppOf(a.ref), added)
+			s.History.AddPaths(now, usage.AppOf(a.ref), a.outliers.paths.Take())
 		}
 	}
 	s.last = current

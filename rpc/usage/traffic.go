@@ -56,7 +56,13 @@ func (s *Service) TrafficLocal(_ context.Context, req *usagepb.TrafficLocalReque
 	if req.GetStep().GetSeconds() < 1 || req.GetSteps() > maxSteps {
 		return nil, errs.New(errs.Invalid, "history of requests: ask for at most %d steps of a second or more", maxSteps)
 	}
-	return &usagepb.TrafficResponse{Start: req.GetStart(), Step: req.GetStep(), Apps: s.cfg.Local.Traffic.Read(req)}, nil
+	apps := s.cfg.Local.Traffic.Read(req)
+	if req.GetLatency() {
+		for _, series := range apps {
+			series.Paths = s.cfg.Local.Traffic.Paths(s.cfg.Local.Now(), usage.AppOf(series.GetApp()))
+		}
+	}
+	return &usagepb.TrafficResponse{Start: req.GetStart(), Step: req.GetStep(), Apps: apps}, nil
 }
 
 // lastSteps asks for the steps up to the current one.
@@ -83,7 +89,11 @@ func (s *Service) gather(
 		// Nodes may still have the requests of a destroyed project of the same name.
 		if p := tx.Predecessor(app.Project); p != nil {
 			clearBefore(sums[app], req, p.GetDestroyedAt().AsTime())
+			if s.cfg.Local.Now().Sub(p.GetDestroyedAt().AsTime()) < 2*time.Hour {
+				sums[app].Paths = nil
+			}
 		}
+		sums[app].Paths = joinPaths(sums[app].GetPaths())
 		hasRequests := slices.ContainsFunc(sums[app].GetRequests(), func(n uint64) bool { return n > 0 })
 		if hasRequests && tx.Project(app.Project) != nil && tx.SeesWorkspace(app.Project, app.Workspace) {
 			response.Apps = append(response.Apps, sums[app])
@@ -112,6 +122,30 @@ func addSeries(sum, other *usagepb.Traffic) {
 			to[list][i] += from[list][i]
 		}
 	}
+	if sum.SlowestMs == nil { // A node of release 0.6 has answered.
+		sum.SlowestMs = other.GetSlowestMs()
+	}
+	for i := range min(len(sum.GetSlowestMs()), len(other.GetSlowestMs())) {
+		sum.SlowestMs[i] = max(sum.SlowestMs[i], other.GetSlowestMs()[i])
+	}
+	sum.Paths = append(sum.Paths, other.GetPaths()...)
+}
+
+// joinPaths adds up the counts that several nodes and hours have for a path.
+func joinPaths(all []*usagepb.Path) (joined []*usagepb.Path) {
+	sums := map[string]*usagepb.Path{}
+	for _, p := range all {
+		sum := sums[p.GetPath()]
+		if sum == nil {
+			sums[p.GetPath()] = p
+			joined = append(joined, p)
+			continue
+		}
+		sum.Errors += p.GetErrors()
+		sum.Slow += p.GetSlow()
+		sum.SlowMs += p.GetSlowMs()
+	}
+	return joined
 }
 
 // clearBefore empties the steps that begin before a time.

@@ -196,6 +196,7 @@ var admitted = map[string]string{
 	"waypoint.hostname.HostnameService/ListHostnames":     "user job",
 	"waypoint.hostname.HostnameService/GetSettings":       "user",
 	"waypoint.hostname.HostnameService/SetSettings":       "user",
+	"waypoint.hostname.HostnameService/ListVisitable":     "user",
 	"waypoint.hostname.HostnameService/GetURL":            "user",
 	"waypoint.hostname.HostnameService/ReserveURLs":       "job",
 	"waypoint.hostname.HostnameService/AddCertificate":    "user",

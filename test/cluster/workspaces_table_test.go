@@ -127,6 +127,7 @@ var confinements = []struct {
 
 	{"HostnameService/ListHostnames", hides, ``},
 	{"HostnameService/GetURL", refuses, `deployment_id:"$PRIVATE"`},
+	{"HostnameService/ListVisitable", hides, ``},
 	{"HostnameService/ReserveURLs", refuses, `$FENCE $APP apps:"web"`},
 	{"HostnameService/Drain", refuses, `deployment_id:"$DEPLOYMENT"`},
 	{"HostnameService/AddPortHostname", refuses, `$APP name:"console.example.com" port:9001`},

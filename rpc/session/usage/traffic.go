@@ -23,6 +23,8 @@ func LatencyBounds() []float64 { return []float64{.005, .025, .1, .25, .5, 1, 2.
 type Counts struct {
 	Requests, Errors uint32
 	Latency          [9]uint32 // answers by bucket, see LatencyBounds
+	// SlowestMS is the time after which the slowest answer began. It is no counter, so Since keeps it.
+	SlowestMS uint32
 }
 
 // Since returns what was counted after an earlier reading. It is right also if a counter has wrapped around.
@@ -44,6 +46,7 @@ type tally struct {
 func (t *tally) add(c Counts) {
 	t.Requests += c.Requests
 	t.Errors += c.Errors
+	t.SlowestMS = max(t.SlowestMS, c.SlowestMS)
 	for i, n := range c.Latency {
 		t.Latency[i] += n
 	}
@@ -56,8 +59,9 @@ func (t *tallies) newest() int64 { return t[0][len(t[0])-1].Start }
 
 // Traffic keeps the requests that this node has taken. Its zero value is empty, and it is safe for concurrent use.
 type Traffic struct {
-	mu   sync.Mutex
-	apps map[App]*tallies
+	mu    sync.Mutex
+	apps  map[App]*tallies
+	paths map[App]recentPaths // only of those apps
 }
 
 // Add adds requests to the step of a time. Beyond MaxTrafficApps, a new app replaces the one that was idle longest.
@@ -85,7 +89,9 @@ func (t *Traffic) talliesOf(app App) *tallies {
 	}
 	if len(t.apps) >= MaxTrafficApps {
 		byNewest := func(a, b App) int { return int(t.apps[a].newest() - t.apps[b].newest()) }
-		delete(t.apps, slices.MinFunc(slices.Collect(maps.Keys(t.apps)), byNewest))
+		idlest := slices.MinFunc(slices.Collect(maps.Keys(t.apps)), byNewest)
+		delete(t.apps, idlest)
+		delete(t.paths, idlest)
 	}
 	t.apps[app] = &tallies{}
 	return t.apps[app]
@@ -137,6 +143,9 @@ func seriesOf(app App, list []tally, req *usagepb.TrafficLocalRequest) *usagepb.
 		for i, bucket := range series.GetLatency() {
 			bucket.Answers[at] += uint64(t.Latency[i])
 		}
+		if req.GetLatency() {
+			series.SlowestMs[at] = max(series.SlowestMs[at], t.SlowestMS)
+		}
 	}
 	return series
 }
@@ -154,6 +163,7 @@ func emptySeries(app App, req *usagepb.TrafficLocalRequest) *usagepb.Traffic {
 			series.Latency = append(series.Latency, &usagepb.LatencyBucket{Within: within, Answers: zeros()})
 		}
 		series.Latency = append(series.Latency, &usagepb.LatencyBucket{Answers: zeros()})
+		series.SlowestMs = make([]uint32, req.GetSteps())
 	}
 	return series
 }
