@@ -144,7 +144,7 @@ func (b *Browser) Fill(id, text string) {
 // AwaitJob waits on the page of a job until that has ended, and ends the test unless it has succeeded.
 func (b *Browser) AwaitJob() {
 	b.t.Helper()
-	const state = `document.querySelector(".facts .state").innerText`
+	const state = `document.querySelector("#result .state").innerText`
 	b.Poll(`/Succeeded|Failed|Canceled/.test(` + state + `)`)
 	if got := b.Text(state); !strings.Contains(got, "Succeeded") {
 		b.t.Fatalf("the job has ended as %q", got)

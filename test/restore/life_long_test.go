@@ -60,6 +60,7 @@ func TestADeletedSiteComesBackInABrowser(t *testing.T) {
 
 	b.Open("/p/shop")
 	b.Picture("life-compose")
+	b.Press("Settings")
 	b.Press("Delete project")
 	b.Shows("volumes: rows, uploads", "A last backup goes to the bucket first")
 	b.Picture("life-last-backup")

@@ -72,6 +72,9 @@ func TestASiteIsLookedAfterAndDeleted(t *testing.T) {
 }
 
 func showsASecret(b *browser, password string) {
+	mouse{}.press(b, "Settings")
+	b.reaches("Staging copy")
+	inspect(b, "life-settings")
 	keyboard{}.press(b, "Generated secrets")
 	b.reaches("password of length 32")
 	b.poll(fmt.Sprintf("!document.documentElement.outerHTML.includes(%q)", password))
@@ -101,7 +104,7 @@ func pastesVariables(b *browser) {
 func addsASchedule(b *browser) {
 	h := mouse{}
 	b.expect("status of 400")
-	b.do("open the project", chromedp.Navigate(b.base+"/p/diary"))
+	b.do("open the project", chromedp.Navigate(b.base+"/projects/diary/settings"))
 	h.press(b, "Add a schedule")
 	h.fill(b, "Command", `echo "$HOST"`)
 	b.replaceValue("cron", "at night")
@@ -146,7 +149,7 @@ func countWebSockets(b *browser) {
 
 func deletesTheSite(b *browser) {
 	h := mouse{}
-	b.do("open the workspace", chromedp.Navigate(b.base+"/p/diary?workspace=staging"))
+	b.do("open the workspace", chromedp.Navigate(b.base+"/projects/diary/settings?workspace=staging"))
 	h.press(b, "Delete workspace staging")
 	h.fill(b, "Type staging to confirm", "diary")
 	h.press(b, "Delete the workspace")
@@ -164,7 +167,7 @@ func deletesTheSite(b *browser) {
 	b.reaches("has changed since you confirmed")
 	b.poll("webSockets === 0") // A live update would replace the error with the button.
 
-	b.do("open the project", chromedp.Navigate(b.base+"/p/diary"))
+	b.do("open the project", chromedp.Navigate(b.base+"/projects/diary/settings"))
 	h.press(b, "Delete project")
 	b.reaches("no bucket for a last backup, so this is final")
 	b.shows("apps: web")
@@ -184,7 +187,7 @@ func TestTheWebhookGetsASecret(t *testing.T) {
 	cli(t, "project", "apply", "hooked", "-new", "-git="+repo.HTTP("me", "open-sesame", nil))
 	destroyProjectLater(t, "hooked")
 	b := open(t)
-	b.login(site.Token, "/p/hooked")
+	b.login(site.Token, "/projects/hooked/settings")
 	keyboard{}.press(b, "Set up the webhook")
 	b.reaches(gitpb.WebhookPath + "hooked")
 	keyboard{}.press(b, "Generate a secret")

@@ -13,7 +13,7 @@ func TestSearchTheLogHistory(t *testing.T) {
 	const instances = `new Set(lines.map((line) => line.id)).size`
 	b.poll(`lines.length > 0`)
 	b.do("count the instances that serve", chromedp.Evaluate(`window.serving = `+instances, nil))
-	keys.focus(b, "Time")
+	keys.focus(b, "Live")
 	b.do("choose the last hour", chromedp.KeyEvent(kb.ArrowDown))
 	b.poll(`location.search === "?since=1h" && !reading && !following && ` + instances + ` > serving`) // those of both versions
 

@@ -24,7 +24,7 @@ func TestAMachineShowsWhatWouldHappenWithoutIt(t *testing.T) {
 	must.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	recordSpareMachine(t, c.Conn()) // A cluster on one machine is not checked.
-	byHand(t, "/", func(_ *testing.T, b *browser, h hand, name string) {
+	byHand(t, "/cluster", func(_ *testing.T, b *browser, h hand, name string) {
 		b.do("point at nothing", chromedp.MouseEvent("mouseMoved", 0, 0))
 		b.poll("!" + stops)
 		if name == "mouse" {
@@ -72,18 +72,21 @@ func ordinaryCluster(problems, volumeProblem, integrity string) map[string]strin
 	}
 }
 
-func TestAnOrdinaryClusterHasNoWarningAndItsSitesComeFirstOnAPhone(t *testing.T) {
+func TestAnOrdinaryClusterHasNoWarningAndItsSitesComeFirst(t *testing.T) {
 	const sitesFirst = `document.getElementById("projects").offsetTop < document.getElementById("machines").offsetTop`
 	b := openWith(t, ordinaryCluster("[]", "null", "null"))
 	b.shows("Everything is all right")
-	b.shows("a pause of about 30s")
 	b.poll(`document.querySelector("main :is(.warning, .failure)") === null`)
-	b.poll(`/^Copies of 3 volumes\s+up to date$/.test(document.querySelector("#card-n3 .workloads").innerText)`)
+	b.poll(`/^n3.*CPU 23%/s.test(document.querySelector(".machine-row #card-n3").innerText)`)
 	inspect(b, "overview-ordinary")
 	b.do("take a phone", chromedp.EmulateViewport(390, 900))
 	b.poll(sitesFirst)
 	b.do("take a desktop", chromedp.EmulateViewport(1440, 900))
-	b.poll("!(" + sitesFirst + ")")
+	b.poll(sitesFirst + ` && document.querySelector(".machine-row").offsetHeight < 60`)
+
+	b.do("open the cluster", chromedp.Navigate(b.base+"/cluster"))
+	b.shows("a pause of about 30s")
+	b.poll(`/^Copies of 3 volumes\s+up to date$/.test(document.querySelector("#card-n3 .workloads").innerText)`)
 }
 
 func TestProblemsShowOnTheCardsAndPagesOfTheirSubjects(t *testing.T) {
@@ -109,7 +112,7 @@ func TestProblemsShowOnTheCardsAndPagesOfTheirSubjects(t *testing.T) {
 
 func TestServersThatWereSetUpByHandHaveCards(t *testing.T) {
 	b := open(t)
-	b.login(site.Token, "/")
+	b.login(site.Token, "/cluster")
 	b.poll(fmt.Sprintf(`document.body.innerText.match(/A server that was set up by hand/g).length === %d`, len(site.Nodes)))
 	inspect(b, "overview-by-hand")
 }

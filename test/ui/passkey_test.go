@@ -101,6 +101,13 @@ func inviteAndAccept(admin *browser) *browser {
 	h := mouse{}
 	look(admin, "invite", "/access/invite", `document.getElementById("subject") !== null`)
 	h.fill(admin, "Name", "ann")
+	admin.expect("status of 400")
+	h.press(admin, "Create the link")
+	admin.reaches("how long the access lasts")
+	admin.replaceValue("lifetime", "")
+	h.press(admin, "Create the link")
+	admin.reaches("either some projects")
+	h.click(admin, `//label[normalize-space()="All projects"]`)
 	h.press(admin, "Create the link")
 	admin.reaches("Invitation for ann")
 	inspect(admin, "invited")

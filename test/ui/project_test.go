@@ -106,12 +106,17 @@ func TestFromAProjectToTheRequestsOfItsApp(t *testing.T) {
 	b.shows("Show prices with <tax>")
 	b.shows("Ann Lee")
 	b.shows("25.0% of requests")
+	b.poll(`/^\/\s+1 failed$/.test(document.querySelector("#failing-paths li").innerText)`)
 	inspect(b, "app-requests")
 	var height int
 	b.do("measure", chromedp.EmulateViewport(390, 900), chromedp.Evaluate("document.documentElement.scrollHeight", &height))
-	if height > 2000 {
+	if height > 2100 {
 		t.Errorf("the page is %d pixels long on a phone", height)
 	}
+
+	mouse{}.press(b, "Failed requests")
+	b.poll(`lines.length === 1 && document.querySelector("#log .failed").innerText.includes("POST / 500")`)
+	inspect(b, "failed-requests")
 
 	t.Log("a visitor of the preview logs in, and comes back to the same page")
 	address = addressOfStore(t, "pr-7")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -56,8 +57,8 @@ func refusesARestore(b *browser) {
 	inspect(b, "volume")
 	keys := keyboard{}
 	keys.press(b, "Restore on another machine")
-	b.shows("Times are in UTC")
-	keys.fill(b, "Time", "15m ago")
+	b.reaches("Leave this empty for the newest backup")
+	b.replaceValue("at", time.Now().Add(-15*time.Minute).Format("2006-01-02T15:04"))
 	keys.press(b, "Continue")
 	b.shows("where no runner is connected")
 	keys.focus(b, "Machine")

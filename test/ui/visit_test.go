@@ -73,8 +73,10 @@ func TestAVisitorLogsInAndComesBackToTheApp(t *testing.T) {
 			b.do("open the app", chromedp.Navigate("http://wiki.localhost/cgi-bin/who?b=%7e+&a=1"), chromedp.Evaluate("document.body.innerText", &text))
 			return strings.Contains(text, "needs a login")
 		})
+		b.poll(`!document.body.textContent.includes("waypoint ")`)
 		mouse{}.press(b, "Log in")
 		b.focus("#token")
+		b.poll(`!document.body.textContent.includes("waypoint ")`)
 	}
 	token, id := newToken(t, "-subject=ann", "-role=visitor", "-project=wiki")
 	isRefused()
@@ -89,7 +91,7 @@ func TestAVisitorLogsInAndComesBackToTheApp(t *testing.T) {
 
 	for _, path := range []string{"/p/wiki/wiki", "/cluster", "/new", "/"} {
 		b.do("open "+path, chromedp.Navigate(address(path)))
-		b.reaches("you can only open apps")
+		b.reaches("can only open sites")
 	}
 	inspect(b, "visitor")
 	mouse{}.press(b, "Log out")

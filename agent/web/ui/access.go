@@ -11,7 +11,7 @@ import (
 
 	"waypoint/api/authpb"
 	"waypoint/api/clusterpb"
-	"waypoint/api/deploymentpb"
+	"waypoint/api/projectpb"
 	"waypoint/errs"
 	"waypoint/internal/access"
 	"waypoint/internal/token"
@@ -107,12 +107,13 @@ func revoke(v *view) (string, error) {
 
 // newTokenPage is the page on which a token of a user or a runner is made, or a person is invited.
 type newTokenPage struct {
-	Runner    bool
-	Invite    bool
-	Invited   *authpb.Token // the token of the person who has just been invited
-	Roles     []choice
-	Lifetimes []choice
-	Projects  []choice // if none is chosen, the token is for all projects that the user may work on
+	AllProjects bool // an invitation needs this choice, or some projects
+	Runner      bool
+	Invite      bool
+	Invited     *authpb.Token // the token of the person who has just been invited
+	Roles       []choice
+	Lifetimes   []choice
+	Projects    []choice // if none is chosen, the token is for all projects that the user may work on
 
 	Subject, Description string
 	Workspaces           string // only for users; separated by commas or spaces
@@ -182,12 +183,12 @@ func newUserTokenPage(v *view) (*newTokenPage, error) {
 	destroyed := func(name string) bool { return slices.Contains(v.User.GetDestroyedProjects(), name) }
 	names := slices.DeleteFunc(slices.Clone(v.User.GetProjects()), destroyed)
 	if len(v.User.GetProjects()) == 0 {
-		status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, &deploymentpb.StatusRequest{})
+		all, err := projectpb.NewProjectServiceClient(v.conn).ListProjects(v.ctx, &projectpb.ListProjectsRequest{})
 		if err != nil {
 			return nil, err
 		}
-		for _, app := range status.GetApps() {
-			names = append(names, app.GetApp().GetProject())
+		for _, project := range all.GetProjects() {
+			names = append(names, project.GetName())
 		}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -286,7 +287,7 @@ func (p *newTokenPage) read(v *view) (*authpb.CreateTokenRequest, error) {
 	if text := v.PostFormValue("lifetime"); text != "" {
 		length, err := time.ParseDuration(text)
 		if err != nil {
-			return nil, errs.New(errs.Invalid, "choose how long the token is valid")
+			return nil, errs.New(errs.Invalid, "choose how long the access lasts")
 		}
 		request.Lifetime = durationpb.New(length)
 	}

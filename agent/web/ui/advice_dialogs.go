@@ -30,7 +30,7 @@ func endMaintenanceDialog(v *view) (*dialog, error) {
 }
 
 func testRestoreDialog(v *view) (*dialog, error) {
-	ref := v.workspaceRef()
+	ref := v.WorkspaceRef()
 	choice := entered(v, "test", "now")
 	d := &dialog{
 		Title: "Test the restore of " + appName(ref), Button: "Continue",
@@ -59,7 +59,7 @@ func testRestoreDialog(v *view) (*dialog, error) {
 }
 
 func submitRestoreTest(v *view) (string, error) {
-	ref := v.workspaceRef()
+	ref := v.WorkspaceRef()
 	request := &checkpointpb.StatusRequest{Project: ref.GetProject(), Workspace: ref.GetWorkspace()}
 	status, err := checkpointpb.NewBackupServiceClient(v.conn).Status(v.ctx, request)
 	if err != nil {
@@ -79,7 +79,7 @@ func submitRestoreTest(v *view) (string, error) {
 }
 
 func confineDialog(v *view) (*dialog, error) {
-	ref := v.workspaceRef()
+	ref := v.WorkspaceRef()
 	choice := entered(v, "allowances", "deny")
 	d := &dialog{
 		Title: "Confine project " + ref.GetProject(), Button: "Save", Back: pageLink{ref.GetProject(), projectPath(ref)},

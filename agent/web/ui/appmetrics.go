@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,33 @@ type appMetrics struct {
 	Graphs []graph
 	Marks  []mark
 	Silent string // names the servers whose requests are missing
+	// Failing and Slowest rank the paths since PathsSince.
+	Failing, Slowest []rankedPath
+	PathsSince       string
+}
+
+// pathsShown is how many paths a ranking has.
+const pathsShown = 5
+
+// rankedPath is a row of a ranking.
+type rankedPath struct{ Path, Requests, Average string }
+
+// rankPaths fills the rankings. The slowest paths are those that have kept visitors waiting for the longest in total.
+func (m *appMetrics) rankPaths(paths []*usagepb.Path) {
+	top := func(by func(*usagepb.Path) uint64) []*usagepb.Path {
+		list := slices.DeleteFunc(slices.Clone(paths), func(p *usagepb.Path) bool { return by(p) == 0 })
+		slices.SortFunc(list, func(a, b *usagepb.Path) int {
+			return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(a.GetPath(), b.GetPath()))
+		})
+		return list[:min(len(list), pathsShown)]
+	}
+	for _, p := range top((*usagepb.Path).GetErrors) {
+		m.Failing = append(m.Failing, rankedPath{Path: p.GetPath(), Requests: withCommas(p.GetErrors())})
+	}
+	for _, p := range top((*usagepb.Path).GetSlowMs) {
+		average := time.Duration(p.GetSlowMs()/max(p.GetSlow(), 1)) * time.Millisecond
+		m.Slowest = append(m.Slowest, rankedPath{p.GetPath(), withCommas(p.GetSlow()), latencyText(average)})
+	}
 }
 
 // graphSteps returns the length of a slot for each span. It is a multiple of the step that the servers keep.
@@ -60,6 +88,8 @@ func loadAppMetrics(v *view, hasURL bool) (*appMetrics, error) {
 	if err == nil && (hasURL || len(traffic.GetApps()) > 0) {
 		m.Graphs = trafficGraphs(axis, traffic)
 		m.Silent = strings.Join(traffic.GetSilentNodes(), ", ")
+		m.rankPaths(cmp.Or(traffic.GetApps()...).GetPaths())
+		m.PathsSince = v.now.Truncate(time.Hour).Add(-time.Hour).Format("15:04")
 	}
 	history, err := api.History(v.ctx, req)
 	if err != nil && !errs.Is(err, errs.Unimplemented) {
@@ -74,7 +104,7 @@ func (m *appMetrics) addMarks(newestFirst []*versionEntry) {
 	freeUpTo := 100.0
 	for _, e := range newestFirst {
 		at := e.At.AsTime()
-		if _, ok := m.slot(at); !ok {
+		if _, ok := m.slot(at); !ok || e.Version == "" {
 			continue
 		}
 		x := 100 * float64(at.Sub(m.start)) / float64(m.step) / float64(m.Slots)

@@ -1,10 +1,12 @@
 package ui
 
 import (
+	"cmp"
 	"slices"
 
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/database/inapp"
 )
 
@@ -22,6 +24,14 @@ type appOverview struct {
 // VolumePath returns the path of the page of one of the app's volumes.
 func (p *appOverview) VolumePath(v *deploymentpb.Volume) string {
 	return partPath("volume", &apppb.Ref{Project: p.App.GetProject(), App: v.GetName(), Workspace: p.App.GetWorkspace()})
+}
+
+// FailedBuild returns the newest entry if that is a build whose output explains its failure, or nil.
+func (p *appOverview) FailedBuild() *versionEntry {
+	if newest := cmp.Or(p.Timeline[0]...); newest != nil && newest.Cause != "" {
+		return newest
+	}
+	return nil
 }
 
 // IsDatabase reports whether the app is a database server that has a console.
@@ -59,7 +69,14 @@ func loadAppOverview(v *view) (any, error) {
 	if page.Metrics, err = loadAppMetrics(v, len(page.Status.GetUrls()) > 0); err != nil {
 		return nil, err
 	}
-	entries := page.timeline(builds.GetBuilds())
+	failed, err := jobpb.NewJobServiceClient(v.conn).List(v.ctx, &jobpb.ListRequest{
+		Project: page.App.GetProject(), Workspace: page.App.GetWorkspace(),
+		States: []jobpb.State{jobpb.State_STATE_FAILED}, PageSize: recordsShown,
+	})
+	if err != nil {
+		return nil, err
+	}
+	entries := page.timeline(builds.GetBuilds(), failed.GetJobs())
 	page.Metrics.addMarks(entries)
 	page.Timeline = foldEntries(entries)
 	page.InstanceRows = page.foldInstances()

@@ -37,7 +37,7 @@ func TestTimelineOffersTheRollbackOfTheCommandLine(t *testing.T) {
 	}
 	release(p.Deployments[1], "rollback", 6)
 	var got []string
-	for _, e := range foldEntries(p.timeline(nil))[0] {
+	for _, e := range foldEntries(p.timeline(nil, nil))[0] {
 		got = append(got, fmt.Sprintln(e.What, e.Version, e.Serves, e.CanRelease, e.IsRollback))
 	}
 	equal(t, strings.Join(got, ""), `Rollback to v4 true false false
@@ -79,4 +79,20 @@ func TestGraphsAddUpStepsAndLeaveGaps(t *testing.T) {
 	equal(t, graphs[1].Figure.Kind+" "+graphs[1].Note, "warning 2.0% of requests")
 	equal(t, graphs[2].Figure.Word+" "+graphs[2].Line, "≤ 100 ms M0 5L0.5 5h.5M2 0L2.5 0h.5")
 	equal(t, trafficGraphs(axis, nil)[2].Figure.Word, noFigure)
+}
+
+func TestLatencyEndsAtTheSlowestAnswer(t *testing.T) {
+	axis := timeAxis{start: time.Unix(0, 0), step: time.Minute, Slots: 1}
+	graphOf := func(slowestMS ...uint32) graph {
+		return trafficGraphs(axis, &usagepb.TrafficResponse{Step: durationpb.New(time.Minute), Apps: []*usagepb.Traffic{{
+			Requests: []uint64{20}, SlowestMs: slowestMS,
+			Latency: []*usagepb.LatencyBucket{
+				{Within: durationpb.New(2500 * time.Millisecond), Answers: []uint64{0}},
+				{Within: durationpb.New(10 * time.Second), Answers: []uint64{20}},
+				{Answers: []uint64{0}},
+			},
+		}}})[2]
+	}
+	equal(t, graphOf(2510).Top+", "+graphOf(2510).Figure.Word, "about 2.5 s, ≤ 2.5 s")
+	equal(t, graphOf().Figure.Word, "≤ 10 s") // Servers of release 0.6 know no more.
 }

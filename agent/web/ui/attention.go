@@ -90,8 +90,8 @@ func (a *attention) CauseCards() []causeCard { return a.reader.causeCards(a.Caus
 func (a *attention) Notices() shortList[notice] {
 	var all []notice
 	for _, p := range a.unexplained() {
-		title := problemState(p, p.GetTitle())
-		all = append(all, notice{title, p.GetDetail(), subjectPath(p.GetSubject()), a.reader.todoFor(p)})
+		title := problemState(p, a.reader.plain(p.GetTitle()))
+		all = append(all, notice{title, a.reader.plain(p.GetDetail()), subjectPath(p.GetSubject()), a.reader.todoFor(p)})
 	}
 	return newShortList(all, noticesUnfolded)
 }

@@ -61,19 +61,19 @@ func listBackups(v *view, ref *apppb.Ref) ([]*backupView, error) {
 
 // findBackup returns a backup of the workspace in the page's address.
 func findBackup(v *view, id string) (*backupView, error) {
-	backups, err := listBackups(v, v.workspaceRef())
+	backups, err := listBackups(v, v.WorkspaceRef())
 	if err != nil {
 		return nil, err
 	}
 	at := slices.IndexFunc(backups, func(b *backupView) bool { return b.GetId() == id })
 	if at < 0 {
-		return nil, errs.New(errs.NotFound, "%s has no backup %s: it may have expired", appName(v.workspaceRef()), id)
+		return nil, errs.New(errs.NotFound, "%s has no backup %s: it may have expired", appName(v.WorkspaceRef()), id)
 	}
 	return backups[at], nil
 }
 
 func loadBackup(v *view) (any, error)  { return findBackup(v, v.PathValue("id")) }
-func loadBackups(v *view) (any, error) { return loadTimeline(v, v.workspaceRef()) }
+func loadBackups(v *view) (any, error) { return loadTimeline(v, v.WorkspaceRef()) }
 
 // loadNewest returns the beginning of a workspace's timeline, or nil if the user can get none.
 func loadNewest(v *view, ref *apppb.Ref) (*timeline, error) {
@@ -134,28 +134,33 @@ func (t *timeline) UsesBucket() bool {
 	return slices.ContainsFunc(t.Entries, func(e timelineEntry) bool { return e.Backup != nil && e.Backup.GetInBucket() })
 }
 
-// Day returns the entry's date in UTC.
-func (e timelineEntry) Day() string { return e.At.AsTime().Format("Monday, January 2, 2006") }
-
 // shownEntry is what the template "timelineEntry" gets.
 type shownEntry struct {
 	timelineEntry
-	Time      string
-	Developer bool
+	Time string
+	View *view
 }
 
 // shownAs prepares an entry for a user, with a layout of package time.
 func shownAs(v *view, e timelineEntry, layout string) shownEntry {
-	return shownEntry{e, e.At.AsTime().Format(layout), v.Developer()}
+	return shownEntry{e, v.local(e.At).Format(layout), v}
 }
 
-// Days returns the entries of each day.
-func (t *timeline) Days() (days [][]timelineEntry) {
-	for i, e := range t.Entries {
-		if i == 0 || e.Day() != t.Entries[i-1].Day() {
-			days = append(days, nil)
+// timelineDay has the entries of a day in the reader's zone.
+type timelineDay struct {
+	Name    string
+	Entries []timelineEntry
+}
+
+// Days returns the entries by day.
+func (t *timeline) Days(v *view) (days []*timelineDay) {
+	for _, e := range t.Entries {
+		name := v.local(e.At).Format("Monday, January 2, 2006")
+		if len(days) == 0 || days[len(days)-1].Name != name {
+			days = append(days, &timelineDay{Name: name})
 		}
-		days[len(days)-1] = append(days[len(days)-1], e)
+		day := days[len(days)-1]
+		day.Entries = append(day.Entries, e)
 	}
 	return days
 }
@@ -170,7 +175,7 @@ func (b *backupView) Title() string {
 	case backuppb.Reason_REASON_REQUEST:
 		return "Requested backup"
 	}
-	return "Backup " + b.GetOccasion()
+	return "Backup " + inWebWords(b.GetOccasion())
 }
 
 // Versions returns a text such as "web v3, worker v2".
@@ -208,6 +213,16 @@ func (b *backupView) Path() string { return projectFormPath(b.Ref, "backups/"+b.
 func (b *backupView) Files(volume string) string {
 	ref := &apppb.Ref{Project: b.Ref.GetProject(), Workspace: b.Ref.GetWorkspace(), App: volume}
 	return withQuery(partPath("volume", ref, "files"), "backup", b.GetId())
+}
+
+// readAt returns the time by which the files of a volume can be read in the backup, or nil if they cannot.
+func (b *backupView) readAt(volume string) *timestamppb.Timestamp {
+	for _, v := range b.GetVolumes() {
+		if v.GetName() == volume {
+			return v.GetReadAt()
+		}
+	}
+	return nil
 }
 
 // Restore returns the path of the question for a target, as historypb.PlanRequest has it.
@@ -251,12 +266,12 @@ func backupJob(v *view, ref *apppb.Ref) (*jobpb.Spec, error) {
 }
 
 func backUpWorkspace(v *view) (string, error) {
-	spec, err := backupJob(v, v.workspaceRef())
+	spec, err := backupJob(v, v.WorkspaceRef())
 	if err != nil {
 		return "", err
 	}
 	if spec == nil {
-		return "", errs.New(errs.Conflict, "%s has nothing to back up", appName(v.workspaceRef()))
+		return "", errs.New(errs.Conflict, "%s has nothing to back up", appName(v.WorkspaceRef()))
 	}
 	if err := checkRunners(v, spec); err != nil {
 		return "", err

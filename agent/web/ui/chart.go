@@ -180,7 +180,7 @@ func (c *chart) addVolume(v *view, deployments []*deploymentpb.Deployment) error
 			Y:      c.LogTop + c.LogHeight - height,
 			Height: height,
 			Path:   path,
-			Name:   fmt.Sprintf("Logs from %s: %s", at.UTC().Format(layout), amount.Count(n, "line")),
+			Name:   fmt.Sprintf("Logs from %s: %s", at.Format(layout), amount.Count(n, "line")),
 		})
 	}
 	return nil
@@ -299,7 +299,7 @@ func (c *chart) mark(newestFirst []event) {
 	}
 	for n := range 4 {
 		at := c.start.Add(c.span * time.Duration(n) / 4)
-		c.Ticks = append(c.Ticks, mark{X: c.x(at), Name: at.UTC().Format(layout)})
+		c.Ticks = append(c.Ticks, mark{X: c.x(at), Name: at.Format(layout)})
 	}
 }
 

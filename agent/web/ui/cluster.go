@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"waypoint/api/clusterpb"
-	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/internal/amount"
@@ -119,10 +118,11 @@ func loadCluster(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	machines, err := listMachines(v, &machinepb.ListRequest{})
-	if err != nil {
+	facts := &overviewFacts{}
+	if err := facts.readStatus(v); err != nil {
 		return nil, err
 	}
+	machines := facts.machines
 	volumes, err := listVolumes(v, nil)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func acceptClockDialog(v *view) (*dialog, error) {
 		Title: "Accept the time of the servers' clocks", Button: "Accept", Back: backToOverview(),
 		Effects: []string{
 			fmt.Sprintf("The cluster's time is %s, but most clocks show %s.",
-				exact(times.GetClusterTime()), exact(times.GetClocks())),
+				inUTC(times.GetClusterTime()), inUTC(times.GetClocks())),
 		},
 		Warnings: []string{"The cluster's time never goes backward, and it decides when backups expire. " +
 			"If the clocks are wrong, correct them instead."},

@@ -19,6 +19,8 @@ type configPage struct {
 	Tab        string
 	Workspaces []*apppb.Ref
 	Variables  []variable
+	Provided   []providedValue
+	History    []valueChange // newest first
 }
 
 // variable is a row of the page.
@@ -60,6 +62,9 @@ func loadConfig(v *view) (any, error) {
 			Path:       variablePath(ref, row),
 			Overridden: !applies,
 		})
+	}
+	if err := cmp.Or(page.addProvided(v), page.addHistory(v)); err != nil {
+		return nil, err
 	}
 	page.Workspaces, err = workspaces(v)
 	return page, err

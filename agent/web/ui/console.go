@@ -29,7 +29,7 @@ func findConsole(v *view) (*consolePage, error) {
 		return nil, err
 	}
 	ref := v.storageRef()
-	blocks, err := listDatabases(v, v.workspaceRef())
+	blocks, err := listDatabases(v, v.WorkspaceRef())
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ type relatedDatabase struct {
 
 // findDatabase returns the database in the page's address, and all databases of its workspace.
 func findDatabase(v *view) (*databasepb.Status, []*databasepb.Status, error) {
-	all, err := listDatabases(v, v.workspaceRef())
+	all, err := listDatabases(v, v.WorkspaceRef())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -138,7 +138,7 @@ func (p *storagePage) addDatabaseEvents(db *databasepb.Database) {
 	if origin := db.GetSpec().GetOrigin(); origin != nil {
 		created.State = usual("Restored from " + origin.GetName())
 		if origin.GetAt() != nil {
-			created.Detail = "With its data until " + exact(origin.GetAt())
+			created.Detail = "With its data until " + inUTC(origin.GetAt())
 		}
 	}
 	p.addPast(created)

@@ -129,7 +129,7 @@ func deleteDialog(v *view) (*dialog, error) {
 	question := &dialog{
 		Title:   fmt.Sprintf("Delete workspace %s of %s", workspace, project),
 		Button:  "Delete the workspace",
-		Back:    pageLink{project, projectPath(v.workspaceRef())},
+		Back:    pageLink{project, projectPath(v.WorkspaceRef())},
 		Name:    workspace,
 		Subject: d.subject(),
 		run:     func() (string, error) { return d.backUp(v) },

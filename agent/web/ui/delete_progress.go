@@ -108,7 +108,7 @@ func continueDeletion(v *view) (string, error) {
 	isInUse := func(w doomedWorkspace) bool { return !w.found.GetContents().AppsAndData().IsEmpty() }
 	if p.BacksUp || slices.ContainsFunc(d.workspaces, isInUse) {
 		return "", errs.New(errs.Conflict, "project %s has changed since you confirmed the deletion, "+
-			"so the deletion stopped: start it again on the project's page", p.Project)
+			"so the deletion stopped: start it again in the project's settings", p.Project)
 	}
 	return destroyEmptyProject(v, p.Project)
 }

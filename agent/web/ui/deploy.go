@@ -1,12 +1,18 @@
 package ui
 
 import (
+	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"waypoint/api/deploymentpb"
+	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/projectpb"
 	"waypoint/errs"
@@ -29,8 +35,11 @@ type deployPage struct {
 	// AddedFiles are the texts of the files that the cluster adds to the repository, by their names.
 	AddedFiles     map[string]string
 	areFilesEdited bool
-	NoRunner       bool
-	Error          string
+	Env            pastedEnv
+	// Follows says that new commits will be deployed. The page asks for that only if OffersFollowing is set.
+	OffersFollowing, Follows bool
+	NoRunner                 bool
+	Error                    string
 }
 
 // variableField is the field for a variable of the project's files.
@@ -55,7 +64,7 @@ func projectJob(project *projectpb.Project, workspace string, operation jobpb.Op
 	return spec
 }
 
-// startProjectJob is like submit, but leads to the page of loadProgress.
+// startProjectJob is like submit, but leads to a page that shows the job as a step from the source to the URL.
 func startProjectJob(v *view, spec *jobpb.Spec) (string, error) {
 	path, err := submit(v, spec)
 	if err != nil {
@@ -77,6 +86,11 @@ func loadDeploy(v *view) (any, error) {
 		Spec:     projectJob(project, v.Workspace(), jobpb.Operation_OPERATION_UP),
 		NoRunner: lacksRunner(v),
 	}
+	// Whoever saves a repository vouches for it. So an admin must not do that for a limited token in passing.
+	staysConfined := !project.GetSourceConfined() || len(v.User.GetProjects()) > 0
+	isNew := len(project.GetApps()) == 0 && project.GetSource() != nil && project.GetSource().GetPoll() == nil
+	page.OffersFollowing = isNew && staysConfined && v.ManagesProjects() && v.Workspace() == defaultWorkspace
+	page.Follows = page.OffersFollowing
 	if project.GetAddedFiles() != nil && v.ManagesProjects() {
 		answer, err := projectpb.NewProjectServiceClient(v.conn).GetFiles(v.ctx, &projectpb.GetProjectRequest{Name: project.GetName()})
 		if err != nil {
@@ -95,7 +109,7 @@ func loadDeploy(v *view) (any, error) {
 	}
 	for _, job := range succeeded.GetJobs() {
 		if job.GetId() == v.URL.Query().Get("check") {
-			page.useCheck(job)
+			page.useCheck(v, job)
 		}
 	}
 	page.Foreign = foreignJob(succeeded.GetJobs(), page.Spec)
@@ -104,13 +118,18 @@ func loadDeploy(v *view) (any, error) {
 }
 
 // useCheck shows the report of an init job, unless the project has other files or another repository by now.
-func (p *deployPage) useCheck(job *jobpb.Job) {
+func (p *deployPage) useCheck(v *view, job *jobpb.Job) {
 	checked, now := job.GetSpec().GetSource(), p.Spec.GetSource()
 	isSameSource := checked.GetUrl() == now.GetUrl() && checked.GetPath() == now.GetPath()
 	if !isSameSource || job.GetSpec().GetFilesVersion() != p.Spec.GetFilesVersion() {
 		return
 	}
 	p.Report = job.GetReport()
+	for _, list := range [][]string{p.Report.GetRefused(), p.Report.GetSurvives(), p.Report.GetBackups(), p.Report.GetWarnings()} {
+		for i, sentence := range list {
+			list[i] = v.plain(sentence)
+		}
+	}
 	if now != nil {
 		now.Ref = checked.GetRef()
 		now.Commit = p.Report.GetCommit()
@@ -172,8 +191,9 @@ func submitDeploy(v *view) (string, any, error) {
 	next, err := do(v, form)
 	if err != nil {
 		page.Error = message(err)
+		return "", page, err
 	}
-	return next, page, err
+	return next, page, nil
 }
 
 // start stores the variables, and starts a job that checks or deploys the project.
@@ -182,6 +202,10 @@ func (p *deployPage) start(v *view, form url.Values) (string, error) {
 		field.Value = form.Get("var:" + field.GetName())
 	}
 	p.readAddedFiles(form)
+	p.Follows = p.OffersFollowing && form.Has("follow")
+	if err := p.readEnv(v, form); err != nil {
+		return "", err
+	}
 	isCheck := form.Has("check")
 	if source := p.Spec.GetSource(); source != nil {
 		ref := strings.TrimSpace(form.Get("ref"))
@@ -204,7 +228,27 @@ func (p *deployPage) start(v *view, form url.Values) (string, error) {
 	if err := p.storeVariables(v, form); err != nil {
 		return "", err
 	}
-	return startProjectJob(v, p.Spec)
+	if err := p.Env.store(v); err != nil {
+		return "", err
+	}
+	next, err := startProjectJob(v, p.Spec)
+	if err == nil && p.Follows && !isCheck {
+		err = p.follow(v)
+	}
+	return next, err
+}
+
+// follow lets the cluster deploy new commits. Before the review, it would have deployed one without its variables.
+func (p *deployPage) follow(v *view) error {
+	source := proto.CloneOf(p.Project.GetSource())
+	source.Host = nil // The cluster keeps these settings while the URL stays.
+	source.Poll = durationpb.New(pollEvery)
+	source.Branches = []*gitpb.Branch{{Workspace: defaultWorkspace, Ref: p.Spec.GetSource().GetRef()}}
+	request := &projectpb.ApplyProjectRequest{Name: p.Project.GetName(), Source: source}
+	if _, err := projectpb.NewProjectServiceClient(v.changes()).ApplyProject(v.ctx, request); err != nil {
+		return fmt.Errorf("the deployment has started, but new commits will not be deployed: %w", err)
+	}
+	return nil
 }
 
 // checkReady refuses a deployment that would fail, or that is not the one that the user has seen.
@@ -216,7 +260,7 @@ func (p *deployPage) checkReady(form url.Values) error {
 		return errs.New(errs.Conflict, "the project was last deployed in another way: confirm that you want to replace that deployment")
 	}
 	for _, field := range p.Needed {
-		if field.GetRequired() && field.Value == "" {
+		if field.GetRequired() && field.Value == "" && p.Env.inputs[field.GetName()] == "" {
 			return errs.New(errs.Invalid, "variable %s needs a value", field.GetName())
 		}
 	}
@@ -252,6 +296,7 @@ func (p *deployPage) storeVariables(v *view, form url.Values) error {
 		Variables:       map[string]string{},
 		DeleteVariables: form["delete"],
 	}
+	maps.Copy(request.Variables, p.Env.inputs)
 	for field := range form {
 		name, isVariable := strings.CutPrefix(field, "var:")
 		if isVariable && form.Get(field) != "" {
@@ -269,10 +314,10 @@ func (p *deployPage) storeVariables(v *view, form url.Values) error {
 func (p *deployPage) discard(v *view, form url.Values) (string, error) {
 	name := p.Project.GetName()
 	if len(p.Project.GetApps()) > 0 {
-		return "", errs.New(errs.Conflict, `project %s now has apps: use "waypoint project destroy"`, name)
+		return "", errs.New(errs.Conflict, "project %s now has apps: delete it in its settings", name)
 	}
-	if len(p.Project.GetVolumes()) > 0 { // The command makes a last backup of them.
-		return "", errs.New(errs.Conflict, `project %s has volumes: use "waypoint project destroy"`, name)
+	if len(p.Project.GetVolumes()) > 0 { // Deleting makes a last backup of them.
+		return "", errs.New(errs.Conflict, "project %s has volumes: delete it in its settings", name)
 	}
 	if strings.TrimSpace(form.Get("discard")) != name {
 		return "", errs.New(errs.Invalid, "type %q to discard the project", name)

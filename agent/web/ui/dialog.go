@@ -13,6 +13,7 @@ type dialog struct {
 	Back          pageLink
 	Effects       []string
 	Warnings      []string
+	Links         []pageLink // lead to choices that need no form
 	Fields        []dialogField
 	Question      string    // stands right above the button
 	Other         *pageLink // leads to another way, if there is one
@@ -33,10 +34,18 @@ type pageLink struct{ Text, Path string }
 
 // dialogField is a text field, unless it has options or is a checkbox.
 type dialogField struct {
-	Name, Label, Hint, Value string
-	Options                  []dialogOption
-	Checkbox                 bool
-	Secret, Multiline        bool
+	Name, Label, Hint, Value  string
+	Options                   []dialogOption
+	Checkbox                  bool
+	Secret, Multiline, IsTime bool
+}
+
+// TimeStep returns the precision of a field for a time, in seconds. Only points of the journal need more than that.
+func (f dialogField) TimeStep() string {
+	if strings.Contains(f.Value, ".") {
+		return "any"
+	}
+	return "1"
 }
 
 type dialogOption struct{ Value, Text string }
@@ -87,14 +96,5 @@ func (*dialog) Patience() int64 { return formLimit.Milliseconds() }
 func (d *dialog) warn(text string) {
 	if text != "" {
 		d.Warnings = append(d.Warnings, capital(text))
-	}
-}
-
-// restoreTimeField is the field for the time to which a restore goes back.
-func restoreTimeField(v *view) dialogField {
-	return dialogField{
-		Name: "at", Label: "Time", Value: strings.TrimSpace(v.FormValue("at")),
-		Hint: `Such as "15m ago", "10:30", "yesterday 18:00" or "2026-03-01 10:30:15". Times are in UTC, where it is now ` +
-			v.now.UTC().Format("15:04") + ". Leave it empty for the newest backup.",
 	}
 }

@@ -30,6 +30,7 @@ func downloadLogs(v *view, w http.ResponseWriter) error {
 	var text []byte
 	for err == nil {
 		text = text[:0]
+		keepStatus(v, response)
 		for _, batch := range response.GetBatches() {
 			text = appendBatch(text, batch)
 		}

@@ -36,6 +36,17 @@ func (a timeAxis) sum(r *usagepb.TrafficResponse, counts []uint64) (bySlot map[i
 	return bySlot, total
 }
 
+// slowest returns the time of the slowest answer by slot.
+func (a timeAxis) slowest(r *usagepb.TrafficResponse, series *usagepb.Traffic) map[int]time.Duration {
+	bySlot := map[int]time.Duration{}
+	for i, ms := range series.GetSlowestMs() {
+		if slot, ok := a.slot(r.GetStart().AsTime().Add(time.Duration(i) * r.GetStep().AsDuration())); ok {
+			bySlot[slot] = max(bySlot[slot], time.Duration(ms)*time.Millisecond)
+		}
+	}
+	return bySlot
+}
+
 // graph is a small chart of one figure over time. Its SVG paths have a width of 1 for each slot and a height of 100.
 type graph struct {
 	Name             string
@@ -57,7 +68,7 @@ func (g *graph) plot(a timeAxis, values map[int]uint64, minTop uint64, format fu
 	var bars, line, area strings.Builder
 	for _, slot := range slices.Sorted(maps.Keys(values)) {
 		at := a.start.Add(time.Duration(slot) * a.step)
-		g.Tips[slot] = at.UTC().Format("Jan 2 15:04:05 UTC: ") + format(values[slot])
+		g.Tips[slot] = at.Format("Jan 2 15:04:05: ") + format(values[slot])
 		y := 100 - 100*float64(values[slot])/float64(top)
 		if asBars {
 			fmt.Fprintf(&bars, "M%d.1 100V%.0fh.8V100z", slot, min(y, 98))
@@ -104,10 +115,11 @@ func trafficGraphs(a timeAxis, r *usagepb.TrafficResponse) []graph {
 	if percent >= 1 {
 		errors.Figure = warning(errors.Figure.Word)
 	}
-	return []graph{requests, errors, latencyGraph(a, r, series.GetLatency())}
+	return []graph{requests, errors, latencyGraph(a, r, series)}
 }
 
-func latencyGraph(a timeAxis, r *usagepb.TrafficResponse, buckets []*usagepb.LatencyBucket) graph {
+func latencyGraph(a timeAxis, r *usagepb.TrafficResponse, series *usagepb.Traffic) graph {
+	buckets := series.GetLatency()
 	g := graph{Name: "Latency", Figure: usual(noFigure), Note: "95th percentile"}
 	totals := make([]uint64, len(buckets))
 	histograms := map[int][]uint64{} // by slot
@@ -124,20 +136,24 @@ func latencyGraph(a timeAxis, r *usagepb.TrafficResponse, buckets []*usagepb.Lat
 	if len(histograms) == 0 {
 		return g
 	}
+	slowest := a.slowest(r, series)
+	var slowestOfAll time.Duration
 	values := map[int]uint64{}
 	for slot, counts := range histograms {
-		estimate, _ := percentile95(buckets, counts)
+		slowestOfAll = max(slowestOfAll, slowest[slot])
+		estimate, _ := percentile95(buckets, counts, slowest[slot])
 		values[slot] = uint64(estimate)
 	}
 	about := func(n uint64) string { return "about " + latencyText(time.Duration(n)) }
 	g.plot(a, values, uint64(25*time.Millisecond), about, false)
-	_, g.Figure.Word = percentile95(buckets, totals)
+	_, g.Figure.Word = percentile95(buckets, totals, slowestOfAll)
 	return g
 }
 
 // percentile95 estimates the time within which 95% of the answers began, as if those of a bucket were spread evenly.
-// The bound says what is certain, such as "≤ 100 ms". At least one count must be positive.
-func percentile95(buckets []*usagepb.LatencyBucket, counts []uint64) (estimate time.Duration, bound string) {
+// The bound says what is certain, such as "≤ 100 ms". At least one count must be positive. The slowest answer ends
+// its bucket, because the buckets are wide.
+func percentile95(buckets []*usagepb.LatencyBucket, counts []uint64, slowest time.Duration) (estimate time.Duration, bound string) {
 	var total uint64
 	for _, n := range counts {
 		total += n
@@ -146,6 +162,9 @@ func percentile95(buckets []*usagepb.LatencyBucket, counts []uint64) (estimate t
 	var lower time.Duration
 	for i, n := range counts[:len(counts)-1] {
 		upper := buckets[i].GetWithin().AsDuration()
+		if slowest > lower { // Otherwise it is not known, because a server of release 0.6 has had that answer.
+			upper = min(upper, slowest)
+		}
 		if rank <= float64(n) {
 			return lower + time.Duration(float64(upper-lower)*rank/float64(n)), "≤ " + latencyText(upper)
 		}
@@ -158,6 +177,9 @@ func percentile95(buckets []*usagepb.LatencyBucket, counts []uint64) (estimate t
 func latencyText(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%d ms", d.Round(time.Millisecond).Milliseconds())
+	}
+	if d >= 10*time.Second {
+		return fmt.Sprintf("%.0f s", d.Seconds())
 	}
 	return fmt.Sprintf("%.2g s", d.Seconds())
 }

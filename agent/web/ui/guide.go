@@ -78,6 +78,9 @@ func loadGuide(v *view, f *overviewFacts) ([]guideStep, error) {
 		return nil, err
 	}
 	steps = append(steps, unattended...)
+	for i := range steps {
+		steps[i].Text = v.plain(steps[i].Text)
+	}
 	if next := slices.IndexFunc(steps, func(s guideStep) bool { return !s.Done }); next >= 0 {
 		steps[next].IsNext = true
 	}
@@ -156,7 +159,7 @@ func backupStep(status *checkpointpb.StatusResponse) guideStep {
 		return step
 	}
 	step.Done = step.Problem == ""
-	step.Text = "On a new machine, the recovery file restores " + appName(ref) + " as it was at " + exact(site.NewestData()) + "."
+	step.Text = "On a new machine, the recovery file restores " + appName(ref) + " as it was at " + inUTC(site.NewestData()) + "."
 	return step
 }
 

@@ -42,13 +42,13 @@ func httpsStep(settings *hostnamepb.Settings, certificates []*hostnamepb.Certifi
 		step.Text = "Set the domain first."
 	case valid >= 0:
 		step.Done = true
-		step.Text = "The certificate for " + certificates[valid].GetName() + " is valid until " + exact(certificates[valid].GetNotAfter()) + "."
+		step.Text = "The certificate for " + certificates[valid].GetName() + " is valid until " + inUTC(certificates[valid].GetNotAfter()) + "."
 	case settings.GetAcmeDirectory() == "":
 		step.Text = "The cluster can get and renew free certificates for your sites and for this UI."
 		step.Links = []pageLink{{"Turn on HTTPS", "/start/https"}}
 	case failed >= 0:
 		order := certificates[failed]
-		step.Text = "The DNS records must exist, and ports 80 and 443 must be open. The next attempt is at " + exact(order.GetRetryAt()) + "."
+		step.Text = "The DNS records must exist, and ports 80 and 443 must be open. The next attempt is at " + inUTC(order.GetRetryAt()) + "."
 		step.Problem = "No certificate was issued for " + order.GetName() + ": " + order.GetError()
 		step.Links = []pageLink{{"Try again now", "/start/https"}}
 	case settings.GetUiOff():

@@ -11,6 +11,7 @@ import (
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
+	"waypoint/errs"
 	"waypoint/internal/ids"
 )
 
@@ -24,8 +25,39 @@ func loadJobs(v *view) (any, error) {
 
 // jobPage follows a job.
 type jobPage struct {
-	Job   *jobpb.Job
-	Links []pageLink // to what comes next, once the job has ended
+	Job      *jobpb.Job
+	Links    []pageLink // to what comes next, once the job has ended
+	NoRunner bool
+
+	// Step is 2 for a check and 3 for a deployment, if the user is on the way from a project's source to its URL.
+	Step       int
+	Apps       []*deploymentpb.AppStatus // once that way has led to them
+	HasSecrets bool                      // the workspace has generated secrets, such as a password for the first login
+}
+
+// Succeeded reports whether the job has.
+func (p *jobPage) Succeeded() bool { return p.Job.GetState() == jobpb.State_STATE_SUCCEEDED }
+
+// addStep fills in the fields for a job that the user has started on the way to a URL.
+func (p *jobPage) addStep(v *view) error {
+	spec := p.Job.GetSpec()
+	p.Step = map[jobpb.Operation]int{jobpb.Operation_OPERATION_INIT: 2, jobpb.Operation_OPERATION_UP: 3}[spec.GetOperation()]
+	if p.Step == 0 || spec.GetProject() != v.PathValue("project") {
+		return errs.New(errs.NotFound, "job %s neither checks nor deploys this project", p.Job.GetId())
+	}
+	if spec.GetOperation() != jobpb.Operation_OPERATION_UP || !p.Succeeded() {
+		return nil
+	}
+
+	request := &deploymentpb.StatusRequest{App: appOf(p.Job, spec.GetApp())}
+	status, err := deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
+	if err != nil {
+		return err
+	}
+	p.Apps = status.GetApps()
+	secrets, err := listSecrets(v, appOf(p.Job, ""))
+	p.HasSecrets = len(secrets) > 0
+	return err
 }
 
 func findJob(v *view) (*jobpb.Job, error) {
@@ -35,9 +67,15 @@ func findJob(v *view) (*jobpb.Job, error) {
 
 func loadJob(v *view) (any, error) {
 	job, err := findJob(v)
-	page := &jobPage{Job: job}
+	if err != nil {
+		return nil, err
+	}
+	page := &jobPage{Job: job, NoRunner: job.GetWaiting() != "" && lacksRunner(v)}
+	if v.PathValue("project") != "" {
+		return page, page.addStep(v)
+	}
 	if job.GetEndedAt() == nil {
-		return page, err
+		return page, nil
 	}
 	if v.Developer() {
 		page.Links = restoreLinks(v, job)

@@ -13,7 +13,7 @@ type journalPage struct {
 }
 
 func loadJournal(v *view) (any, error) {
-	ref := v.workspaceRef()
+	ref := v.WorkspaceRef()
 	found, err := prepare.Timeline(v.ctx, v.conn, ref.GetProject(), ref.GetWorkspace())
 	return journalPage{ref, found}, err
 }

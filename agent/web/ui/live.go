@@ -215,7 +215,7 @@ func (s *Server) watch(ctx context.Context, v *view, changes chan<- struct{}) er
 
 // refresh renders the live region, sends it if it differs from last, and returns what the browser now has.
 func (s *Server) refresh(v *view, conn *socket, p page, last []byte) ([]byte, error) {
-	v.now = s.cfg.Now()
+	v.now = s.cfg.Now().In(v.now.Location())
 	v.conn.stale = false
 	data, err := p.load(v)
 	if errs.Is(err, errs.NotFound) {

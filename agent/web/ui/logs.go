@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,7 +43,7 @@ func logRequest(v *view) (*logspb.StreamRequest, error) {
 		}
 	case "stderr":
 		request.Sources = []logspb.Source{logspb.Source_SOURCE_STDERR}
-	case "requests":
+	case "requests", "4xx", "5xx":
 		request.Sources = []logspb.Source{logspb.Source_SOURCE_EDGE}
 	}
 	if since, err := amount.ParseDuration(query.Get("since")); err == nil && since > 0 {
@@ -56,6 +57,34 @@ func logRequest(v *view) (*logspb.StreamRequest, error) {
 		request.DeploymentId = found.GetId()
 	}
 	return request, nil
+}
+
+// logSpans returns the choices of how far back the log goes.
+func logSpans(v *view) []choice {
+	list := []choice{
+		{Name: "Live"}, {Value: "1h", Name: "1 h"}, {Value: "6h", Name: "6 h"}, {Value: "1d", Name: "24 h"},
+		{Value: "7d", Name: "7 days"}, {Value: "30d", Name: "30 days"},
+	}
+	asked := v.URL.Query().Get("since")
+	span, err := amount.ParseDuration(asked)
+	if err != nil || span <= 0 {
+		return choose(list, "")
+	}
+	if !slices.ContainsFunc(list, func(c choice) bool { return c.Value == asked }) {
+		list = append(list, choice{Value: asked, Name: spanName(span)})
+	}
+	return choose(list, asked)
+}
+
+// keepStatus removes the requests whose status the page's address does not select.
+func keepStatus(v *view, response *logspb.StreamResponse) {
+	class := map[string]uint32{"4xx": 4, "5xx": 5}[v.URL.Query().Get("source")]
+	if class == 0 {
+		return
+	}
+	for _, batch := range response.GetBatches() {
+		batch.Lines = slices.DeleteFunc(batch.Lines, func(l *logspb.Line) bool { return l.GetRequest().GetStatus()/100 != class })
+	}
 }
 
 // logMessage is a part of the log for the page's script.
@@ -77,6 +106,7 @@ type logLine struct {
 	Time   int64  `json:"time"` // Unix time in ms
 	Source string `json:"source,omitempty"`
 	Text   string `json:"text"`
+	Status uint32 `json:"status,omitempty"` // of a request
 }
 
 // streamLogs sends lines as they come. The script's first message has its positions in the logs, so that
@@ -130,6 +160,7 @@ func forwardLogs(ctx context.Context, v *view, conn *socket, request *logspb.Str
 		if response.GetHeartbeat() {
 			continue
 		}
+		keepStatus(v, response)
 		message := newLogMessage(response)
 		if response.GetHistory() {
 			message.History = "reading"
@@ -176,7 +207,7 @@ func (p *deploymentPage) Log(v *view) excerpt {
 		text = cmp.Or(response.GetNotice(), text)
 		for _, batch := range response.GetBatches() {
 			for _, line := range batch.GetLines() {
-				at := time.Unix(0, line.GetTime()).UTC().Format("15:04:05")
+				at := time.Unix(0, line.GetTime()).In(v.now.Location()).Format("15:04:05")
 				lines = append(lines, at+" "+shortID(batch.GetInstanceId())+" "+lineText(line))
 			}
 		}
@@ -202,6 +233,7 @@ func newLogMessage(response *logspb.StreamResponse) logMessage {
 				Time:   line.GetTime() / int64(time.Millisecond),
 				Source: sourceName(line.GetSource()),
 				Text:   lineText(line),
+				Status: line.GetRequest().GetStatus(),
 			}
 		}
 		message.Batches = append(message.Batches, batch)

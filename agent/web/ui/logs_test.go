@@ -52,7 +52,7 @@ func TestLogsGoOnAtThePositionsOfThePage(t *testing.T) {
 	page := b.open("/p/shop/web/logs?source=all&instance=A", map[string]any{"after": map[string]int{"A": 5}})
 	equal(t, page.next(), `{"batches":[`+
 		`{"id":"A","gap":"2 lines lost (2 KiB): ring overwritten","lines":[{"seq":8,"time":1000,"source":"stderr","text":"\u001b[31mred"}]},`+
-		`{"id":"E","lines":[{"seq":1,"time":2000,"source":"request","text":"GET /cart 503 3.1ms 12 B 192.0.2.7 (no answer)"}]}]}`)
+		`{"id":"E","lines":[{"seq":1,"time":2000,"source":"request","text":"GET /cart 503 3.1ms 12 B 192.0.2.7 (no answer)","status":503}]}]}`)
 	request := <-logs.requests
 	if !request.GetFollow() || request.GetInstanceId() != "A" || len(request.GetSources()) != 4 || !maps.Equal(request.GetAfter(), map[string]uint64{"A": 5}) {
 		t.Errorf("asked for %v", request)

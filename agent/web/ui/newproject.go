@@ -108,7 +108,7 @@ func (p *sourcePage) store(v *view, form url.Values) (*projectpb.Project, error)
 	request := &projectpb.ApplyProjectRequest{IfVersion: new(uint64)}
 	var err error
 	if p.Files != nil {
-		request.Files = p.Files.read(form)
+		request.Files = p.Files.read(form, p.Template != nil)
 	} else {
 		request.Source, err = p.Repository.read(form, p.Project.GetSource())
 	}

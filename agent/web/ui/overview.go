@@ -61,7 +61,6 @@ func newOverview(f *overviewFacts, isStale bool) *overview {
 	}
 	if f.oneMachine {
 		page.Check = usual("The cluster is on one machine, and stops if that machine fails.")
-		f.machines.Check = nil
 	}
 	page.Machines = machineCards(f.machines, f.volumes, page.Attention)
 	page.addProjects(f)
@@ -72,6 +71,11 @@ func newOverview(f *overviewFacts, isStale bool) *overview {
 	}
 	page.Headline = page.headline(isStale, f.status.GetProblemsKnown())
 	return page
+}
+
+// ShowsMachineCards reports whether the machines get more than one row, because something about them needs attention.
+func (o *overview) ShowsMachineCards() bool {
+	return o.Check.needsAttention() || slices.ContainsFunc(o.Machines, machineCard.NeedsAttention)
 }
 
 // headline answers whether everything is all right. It looks at all that the page can show as a warning, because the
@@ -122,6 +126,9 @@ func (f *overviewFacts) readStatus(v *view) (err error) {
 	request := &deploymentpb.StatusRequest{CheckMachines: byHand, Problems: true}
 	f.status, err = deploymentpb.NewDeploymentServiceClient(v.conn).Status(v.ctx, request)
 	f.oneMachine = byHand && f.status.GetMachineCheck() == nil
+	if f.oneMachine {
+		f.machines.Check = nil
+	}
 	return err
 }
 

@@ -128,20 +128,23 @@ func (f *fleet) run(project string, machines ...string) {
 }
 
 // startPage returns the words of the start page, without its markup.
-func (b *visitor) startPage() string {
-	text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(b.get("/", http.StatusOK), " ")
+func (b *visitor) startPage() string { return b.words("/") }
+
+func (b *visitor) words(path string) string {
+	text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(b.get(path, http.StatusOK), " ")
 	return strings.Join(strings.Fields(text), " ")
 }
 
-func TestTheStartPageSaysWhatWouldMove(t *testing.T) {
+func TestThePagesSayWhatWouldMove(t *testing.T) {
 	f := startFleet(t)
 	f.run("shop", "a", "b")
 	b := f.open(f.User)
-	b.has(b.startPage(), true, "Everything is all right Any one machine can fail safely.",
-		"a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
+	b.has(b.startPage(), true, "Everything is all right Any one machine can fail safely.", "a In service CPU 12% · Memory 25%")
+	b.has(b.words("/cluster"), true, "a Leader In service CPU 12% of 4 CPUs Memory 25% of 8 GiB shop/web 1 instance → moves to",
 		"If a fails: nothing stops, 1 would move", "No apps or data are here. If c fails: nothing stops")
 	f.run("blog", "c")
-	b.has(b.startPage(), true, "Everything is all right", "If c fails: a pause of about 45s")
+	b.has(b.startPage(), true, "Everything is all right")
+	b.has(b.words("/cluster"), true, "If c fails: a pause of about 45s")
 	b.has(b.startPage(), false, "▲")
 	local := proto.CloneOf(f.store.Read().DefaultDeployment(&apppb.Ref{Project: "blog", App: "web", Workspace: "default"}))
 	local.Plugin, local.Host = "local", "c"

@@ -63,6 +63,7 @@ func pages() []page {
 		{path: "/jobs/{id}", template: "job", load: loadJob, stream: streamJob},
 		{path: "/projects/{project}/backups", template: "backups", load: loadBackups},
 		{path: "/projects/{project}/backups/{id}", template: "backup", load: loadBackup},
+		{path: "/projects/{project}/settings", template: "settings", load: loadSettings},
 		{path: domainsPath, template: "domains", load: loadDomains},
 		{
 			path: "/projects/{project}/console/{name}", template: "console",
@@ -70,7 +71,7 @@ func pages() []page {
 		},
 		{path: "/projects/{project}/delete/progress", template: "deletion", load: loadDeletion},
 		{path: "/projects/{project}/journal", template: "journal", load: loadJournal, stream: stayOpen},
-		{path: "/projects/{project}/jobs/{id}", template: "progress", load: loadProgress, stream: streamJob},
+		{path: "/projects/{project}/jobs/{id}", template: "job", load: loadJob, stream: streamJob},
 	}
 }
 
@@ -109,8 +110,10 @@ type view struct {
 	*http.Request
 	ctx  context.Context // the context for the page's calls, with the user's token
 	conn *calls
-	now  time.Time
+	now  time.Time // in the reader's zone
 	dns  domainCheck
+	// chosenWorkspace is set by a page that chooses a workspace if its address names none.
+	chosenWorkspace string
 
 	User  *authpb.WhoAmIResponse
 	Local bool   // the UI is that of "waypoint ui", which has no logout
@@ -152,10 +155,12 @@ func (v *view) app() *apppb.Ref {
 }
 
 // Workspace returns the workspace in the page's address, or the default one.
-func (v *view) Workspace() string { return cmp.Or(v.URL.Query().Get("workspace"), defaultWorkspace) }
+func (v *view) Workspace() string {
+	return cmp.Or(v.URL.Query().Get("workspace"), v.chosenWorkspace, defaultWorkspace)
+}
 
-// workspaceRef returns the project and workspace in the page's address.
-func (v *view) workspaceRef() *apppb.Ref {
+// WorkspaceRef returns the project and workspace in the page's address.
+func (v *view) WorkspaceRef() *apppb.Ref {
 	return &apppb.Ref{Project: v.PathValue("project"), Workspace: v.Workspace()}
 }
 
@@ -171,7 +176,7 @@ func (s *Server) view(r *http.Request) (*view, error) {
 		Request: r,
 		ctx:     client.WithToken(s.callContext(r), text),
 		conn:    &calls{ClientConnInterface: s.cfg.Conn},
-		now:     s.cfg.Now(),
+		now:     s.cfg.Now().In(zoneOf(r)),
 		Local:   s.cfg.Local != nil,
 	}
 	var err error

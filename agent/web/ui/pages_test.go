@@ -24,6 +24,7 @@ import (
 	"waypoint/rpc/config"
 	"waypoint/rpc/database"
 	"waypoint/rpc/deployment"
+	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
 )
@@ -41,6 +42,7 @@ func startNode(t *testing.T) *node {
 	server := f.Serve(
 		auth.New(auth.Config{State: f.State()}),
 		config.New(config.Config{State: f.State(), Sealer: f.Keyring}),
+		project.New(project.Config{State: f.State(), Sealer: f.Keyring}),
 		deployment.New(deployment.Config{State: f.State(), Servers: f.Servers, URL: f.URL}),
 		database.New(database.Config{State: f.State(), Now: time.Now}),
 	)

@@ -130,5 +130,6 @@ func (l logins) acceptInvitation(w http.ResponseWriter, r *http.Request) {
 // enter gives the browser the cookie of a session, and leads it to a page.
 func enter(w http.ResponseWriter, r *http.Request, session, next string) {
 	setCookie(w, loginCookie, session, authpb.SessionLifetime)
+	rememberSession(w, r, session)
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }

@@ -36,7 +36,7 @@ func readInvite(v *view) (*newTokenPage, error) {
 		return nil, err
 	}
 	page.Invite = true
-	choose(page.Lifetimes, "")
+	page.Lifetimes = slices.Insert(choose(page.Lifetimes), 0, choice{Value: "none", Name: "Choose…", Chosen: true})
 	return page, nil
 }
 
@@ -57,6 +57,10 @@ func (p *newTokenPage) invite(v *view) error {
 	request, err := p.read(v)
 	if err != nil {
 		return err
+	}
+	p.AllProjects = v.PostFormValue("all") != ""
+	if p.AllProjects == (len(request.GetProjects()) > 0) {
+		return errs.New(errs.Invalid, `choose either some projects, or "All projects"`)
 	}
 	invited, err := token.Invite(v.ctx, authpb.NewAuthClient(v.changes()), request)
 	p.Text = invited.GetLink()

@@ -14,8 +14,6 @@ import (
 	"waypoint/api/projectpb"
 	"waypoint/api/volumepb"
 	"waypoint/database/inapp"
-	"waypoint/errs"
-	"waypoint/internal/allowance"
 )
 
 // projectPage shows the parts of a project in one workspace, and lists its workspaces.
@@ -28,10 +26,7 @@ type projectPage struct {
 	Attention  *attention
 	Images     *imageList   // nil if no image follows a tag
 	Timeline   *timeline    // its newest entries; may be nil
-	Secrets    int          // how many generated secrets the workspace has
 	Consoles   []*apppb.Ref // of its databases, including those that run as apps
-	Allowed    string       // see allowance.Describe
-	Confined   string       // see allowance.DescribeConfined
 }
 
 // workspaceParts is what a project has in a workspace.
@@ -54,8 +49,7 @@ func loadProject(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &projectPage{Project: project, Ref: ref, Confined: allowance.DescribeConfined(project)}
-	page.Allowed = allowance.Describe(project.GetAllowances())
+	page := &projectPage{Project: project, Ref: ref}
 	if page.Previews, err = listPreviews(v, ref.GetProject()); err != nil {
 		return nil, err
 	}
@@ -66,6 +60,7 @@ func loadProject(v *view) (any, error) {
 		ref.Workspace = page.Workspaces[0].Ref.GetWorkspace()
 	}
 	ref.Workspace = cmp.Or(ref.Workspace, v.Limit().Default(defaultWorkspace))
+	v.chosenWorkspace = ref.Workspace
 	for _, w := range page.Workspaces {
 		parts := newDiagram(w.boxes(v.now))
 		w.summarize(slices.Concat(parts.Columns...))
@@ -86,11 +81,6 @@ func loadProject(v *view) (any, error) {
 	if page.Timeline, err = loadNewest(v, ref); err != nil {
 		return nil, err
 	}
-	secrets, err := listSecrets(v, ref)
-	if err != nil && !errs.Is(err, errs.PermissionDenied) { // The token may be limited to other workspaces.
-		return nil, err
-	}
-	page.Secrets = len(secrets)
 	page.Attention, err = loadAttention(v, ref)
 	return page, err
 }

@@ -60,8 +60,10 @@ func planRestore(v *view, query url.Values) (*historypb.Plan, error) {
 		StartEmpty:       query.Get("start-empty") != "",
 		AllowMissingApps: query.Get("allow-missing-apps") != "",
 	}
+	zone, offset := v.now.Zone()
+	request.ZoneName, request.ZoneOffset = zone, int32(offset)
 	if text := query.Get("at"); text != "" {
-		at, err := prepare.RestoreTime(text, v.now.UTC())
+		at, err := prepare.RestoreTime(text, v.now)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +75,7 @@ func planRestore(v *view, query url.Values) (*historypb.Plan, error) {
 
 // newRestoreDialog returns the dialog for the restore in the page's address, without its content.
 func newRestoreDialog(v *view) *dialog {
-	ref, query := v.workspaceRef(), v.URL.Query()
+	ref, query := v.WorkspaceRef(), v.URL.Query()
 	what := cmp.Or(strings.TrimSuffix(query.Get("target"), ":"), appName(ref))
 	d := &dialog{Title: "Restore " + what, Button: "Restore"}
 	d.Back = pageLink{appName(ref), projectFormPath(ref, "backups")}
@@ -115,29 +117,41 @@ func chooseRestoreDialog(v *view) (*dialog, error) {
 	return d, nil
 }
 
-// restoreOptions returns the checkboxes that apply to the target. They name their flags, because plans and jobs do.
+// optionLabels returns the labels of the options by their names, which are also those of the command's flags.
+func optionLabels() map[string]string {
+	return map[string]string{
+		"force":              "Force the restore",
+		"delete":             "Delete newer files",
+		"online":             "Give the copy internet access",
+		"newest":             "Give databases all saved changes",
+		"start-empty":        "Start without missing data",
+		"allow-missing-apps": "Allow missing apps",
+	}
+}
+
+// restoreOptions returns the checkboxes that apply to the target.
 func restoreOptions(v *view) []dialogField {
-	option := func(name, label, hint string) dialogField {
-		return dialogField{Name: name, Label: label + " (-" + name + ")", Hint: hint, Value: v.FormValue(name), Checkbox: true}
+	option := func(name, hint string) dialogField {
+		return dialogField{Name: name, Label: optionLabels()[name], Hint: hint, Value: v.FormValue(name), Checkbox: true}
 	}
 	query := v.URL.Query()
 	query.Del("force")
 	plan, _ := planRestore(v, query) // The error appears when the form is sent, if the options do not cure it.
 	advice := cmp.Or(plan.GetForceAdvice(), "Use this if the current state cannot be saved, or a restored app does not start.")
-	options := []dialogField{option("force", "Force the restore", advice)}
+	options := []dialogField{option("force", advice)}
 	if _, file, _ := strings.Cut(query.Get("target"), ":"); file != "" {
-		return append(options, option("delete", "Delete newer files", "Deletes the files at that path that are not in the backup."))
+		return append(options, option("delete", "Deletes the files at that path that are not in the backup."))
 	}
 	if query.Get("target") != "" {
 		return options
 	}
 	if query.Get("as") != "" {
-		options = append(options, option("online", "Give the copy internet access", "Its apps may then repeat payments and send emails again."))
+		options = append(options, option("online", "Its apps may then repeat payments and send emails again."))
 	}
 	return append(options,
-		option("newest", "Give databases all saved changes", "Database rows may then refer to files that are missing."),
-		option("start-empty", "Start without missing data", "Apps start without the data that has no backup."),
-		option("allow-missing-apps", "Allow missing apps", "The restore continues even if the backup cannot start all of its apps."),
+		option("newest", "Database rows may then refer to files that are missing."),
+		option("start-empty", "Apps start without the data that has no backup."),
+		option("allow-missing-apps", "The restore continues even if the backup cannot start all of its apps."),
 	)
 }
 
@@ -183,13 +197,19 @@ func restoreDialog(v *view) (*dialog, error) {
 	d.Effects, d.Question = plan.GetEffects(), plan.GetQuestion()
 	d.Other = &pageLink{"More options", withQuery(restorePagePath(v.PathValue("project"), "restore/choose", query), "options", "")}
 	if d.Question != "" && plan.GetAt() != nil {
-		d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.workspaceRef(), plan.GetAt().AsTime()))
+		d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.WorkspaceRef(), plan.GetAt().AsTime()))
 	}
 	// A plan advises force only if it insists on saving the present state.
 	canUndo := plan.GetForceAdvice() != "" || plan.GetUndo() != ""
 	if d.Question != "" && !canUndo {
 		part, _, _ := strings.Cut(query.Get("target"), ":")
 		d.Name = cmp.Or(part, v.PathValue("project"))
+	}
+	if names := plan.GetSuspended(); names != "" {
+		d.Fields = []dialogField{{
+			Name: "people", Label: "Give " + names + " their access back", Checkbox: true, Value: entered(v, "people", "on"),
+			Hint: "Their access ended when the project was deleted. Rules of single sign-on for the project return too.",
+		}}
 	}
 	d.run = func() (string, error) {
 		last, err := plan.start(v)
@@ -205,8 +225,9 @@ func (p shownPlan) start(v *view) (last string, _ error) {
 		return "", err
 	}
 	_, err := projectNamed(v, v.PathValue("project"))
-	if errs.Is(err, errs.NotFound) { // A project that was destroyed can have no jobs.
-		request := &projectpb.ApplyProjectRequest{Name: v.PathValue("project")}
+	withPeople := p.GetSuspended() != "" && v.PostFormValue("people") != ""
+	if errs.Is(err, errs.NotFound) || (err == nil && withPeople) { // A project that was destroyed can have no jobs.
+		request := &projectpb.ApplyProjectRequest{Name: v.PathValue("project"), InheritTokens: withPeople}
 		_, err = projectpb.NewProjectServiceClient(v.changes()).ApplyProject(v.ctx, request)
 	}
 	if err != nil {

@@ -25,8 +25,8 @@ func listSecrets(v *view, ref *apppb.Ref) ([]*projectpb.GeneratedSecret, error) 
 }
 
 func loadSecrets(v *view) (any, error) {
-	secrets, err := listSecrets(v, v.workspaceRef())
-	return &secretsPage{Ref: v.workspaceRef(), Secrets: secrets}, err
+	secrets, err := listSecrets(v, v.WorkspaceRef())
+	return &secretsPage{Ref: v.WorkspaceRef(), Secrets: secrets}, err
 }
 
 func showSecret(v *view) (string, any, error) {

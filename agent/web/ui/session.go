@@ -15,7 +15,6 @@ import (
 	"waypoint/api/authpb"
 	"waypoint/api/ssopb"
 	"waypoint/client"
-	"waypoint/errs"
 	"waypoint/internal/sso"
 	"waypoint/internal/token"
 )
@@ -100,7 +99,7 @@ func (l logins) refused(w http.ResponseWriter, r *http.Request, err error) {
 // failed shows the login page again, with an error.
 func (l logins) failed(w http.ResponseWriter, r *http.Request, page loginPage, err error) {
 	w.WriteHeader(status(err))
-	page.Error = message(err)
+	page.Error = inWebWords(message(err))
 	l.render(w, r, page)
 }
 
@@ -156,21 +155,6 @@ func setCookie(w http.ResponseWriter, name, value string, age time.Duration) {
 		Secure:   true,
 		SameSite: http.SameSiteLaxMode,
 	})
-}
-
-// logout revokes the session's token, so that a copy of the cookie is of no use.
-func (l logins) logout(w http.ResponseWriter, r *http.Request) {
-	text := l.tokenOf(r)
-	if id, _, err := token.Parse(text); err == nil {
-		ctx := client.WithToken(l.s.callContext(r), text)
-		_, err := authpb.NewAuthClient(l.s.cfg.Conn).RevokeToken(ctx, &authpb.RevokeTokenRequest{Id: id})
-		if err != nil && !errs.Is(err, errs.Unauthenticated) {
-			l.s.fail(w, r, nil, err)
-			return
-		}
-	}
-	setCookie(w, loginCookie, "", -time.Second)
-	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }
 
 // Local is the session of the one user of "waypoint ui", whose browser gets it by a link that works

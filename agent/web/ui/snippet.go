@@ -40,7 +40,7 @@ func loadSnippet(v *view) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &snippetPage{Ref: v.workspaceRef(), Kind: v.PathValue("kind"), project: answer.GetProject()}
+	p := &snippetPage{Ref: v.WorkspaceRef(), Kind: v.PathValue("kind"), project: answer.GetProject()}
 	p.texts = answer.GetFiles().GetTexts()
 	p.Version = strconv.FormatUint(max(p.project.GetFiles().GetVersion(), p.project.GetAddedFiles().GetVersion()), 10)
 	// The order is that in which runners look for the files.

@@ -60,7 +60,7 @@ func (f *pastedFiles) HasOthers() bool {
 }
 
 // read takes the fields from a form, and returns the files to store.
-func (f *pastedFiles) read(form url.Values) *projectpb.Files {
+func (f *pastedFiles) read(form url.Values, isFromCatalog bool) *projectpb.Files {
 	// Browsers send each line break as CR LF.
 	text := func(field string) string { return strings.ReplaceAll(form.Get(field), "\r\n", "\n") }
 	for name := range f.Others {
@@ -68,11 +68,15 @@ func (f *pastedFiles) read(form url.Values) *projectpb.Files {
 	}
 	f.Main = text("main")
 	texts := maps.Clone(f.Others)
+	name := mainFileName(f.Main)
+	if isFromCatalog { // A list that a runner of release 0.6 has read may still have a project file.
+		name = composeFile
+	}
 	if strings.TrimSpace(f.Main) != "" {
-		texts[mainFileName(f.Main)] = f.Main
+		texts[name] = f.Main
 	}
 	maps.DeleteFunc(texts, func(_, text string) bool { return strings.TrimSpace(text) == "" })
-	return &projectpb.Files{Texts: texts}
+	return &projectpb.Files{Texts: texts, FromCatalog: isFromCatalog}
 }
 
 // repositoryFields are the fields of a form for a project's repository.

@@ -56,7 +56,7 @@ type backupEvent struct {
 
 // storageRef returns the database or volume in the page's address.
 func (v *view) storageRef() *apppb.Ref {
-	ref := v.workspaceRef()
+	ref := v.WorkspaceRef()
 	ref.App = v.PathValue("name")
 	return ref
 }

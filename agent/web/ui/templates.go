@@ -55,7 +55,8 @@ func newPageTemplates() (pageTemplates, error) {
 	for _, file := range found {
 		all[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValues(func() (*template.Template, error) {
 			page := template.New("").Funcs(functions(assets))
-			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/steps.html", "templates/guide.html", file)
+			return page.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/steps.html",
+				"templates/guide.html", file)
 		})
 	}
 	return all, nil
@@ -70,7 +71,9 @@ func functions(assets assetPaths) template.FuncMap {
 		"version":       version,
 		"ago":           ago,
 		"took":          took,
-		"time":          exact,
+		"time":          (*view).exact,
+		"minute":        (*view).minute,
+		"plain":         (*view).plain,
 		"count":         amount.Count[uint32],
 		"host":          host,
 		"shortID":       shortID,
@@ -98,6 +101,7 @@ func functions(assets assetPaths) template.FuncMap {
 		"memberState":   memberState,
 		"verdict":       verdict,
 		"reason":        reason,
+		"logSpans":      logSpans,
 		"labels":        labels,
 	}
 }
@@ -178,14 +182,6 @@ func ago(v *view, at *timestamppb.Timestamp) string {
 		return fmt.Sprintf("%d h ago", passed/time.Hour)
 	}
 	return fmt.Sprintf("%d days ago", passed/(24*time.Hour))
-}
-
-// exact returns a time as tooltips show it.
-func exact(at *timestamppb.Timestamp) string {
-	if at == nil {
-		return ""
-	}
-	return at.AsTime().Format("2006-01-02 15:04:05 UTC")
 }
 
 // took returns how long something has taken.

@@ -169,8 +169,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, v *view, err error
 	}
 	var visitor visitorError
 	if errors.As(err, &visitor) {
-		w.WriteHeader(http.StatusForbidden)
-		s.render(w, "visitor", nil, visitor.view)
+		s.showVisitorHome(w, visitor.view)
 		return
 	}
 	if errs.Is(err, errs.Internal) {

@@ -2,11 +2,14 @@ package ui
 
 import (
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/actorpb"
+	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 )
 
 // entriesShown is how many of the newest entries of an app's timeline are never folded away.
@@ -20,6 +23,8 @@ type versionEntry struct {
 	By            *actorpb.Actor
 	State         state
 	Error         string
+	Cause         string               // the line of a failed build's output that explains it
+	JobID         string               // set for a failure that has led to no version
 	Source        *deploymentpb.Source // nil if it is not known
 
 	// Only the newest entry of a version has these.
@@ -28,13 +33,13 @@ type versionEntry struct {
 	deployment *deploymentpb.Deployment // nil if its record is too old
 }
 
-// timeline returns the deployments and releases of the app, newest first.
-func (p *appPage) timeline(builds []*deploymentpb.Build) []*versionEntry {
+// timeline returns the deployments and releases of the app, and the attempts that did not get that far, newest first.
+func (p *appPage) timeline(builds []*deploymentpb.Build, failed []*jobpb.Job) []*versionEntry {
 	sources := map[string]*deploymentpb.Source{} // by the ID of the artifact
 	for _, b := range builds {
 		sources[b.GetArtifactId()] = b.GetSource()
 	}
-	entries := p.entries()
+	entries := slices.Concat(p.entries(), failedBuilds(builds), failedStarts(p.App, failed))
 	slices.SortStableFunc(entries, func(a, b *versionEntry) int { return a.At.AsTime().Compare(b.At.AsTime()) })
 	slices.Reverse(entries)
 	target := p.rollbackTarget()
@@ -84,7 +89,40 @@ func (p *appPage) entries() []*versionEntry {
 	return entries
 }
 
-// datedRecord is a deployment or release, with when and by whom it was made.
+func failedBuilds(builds []*deploymentpb.Build) (entries []*versionEntry) {
+	for _, b := range builds {
+		if b.GetStatus() != deploymentpb.Status_STATUS_FAILED {
+			continue
+		}
+		e := newVersionEntry(b, "Build", 0, nil)
+		e.JobID = b.GetFence().GetJobId()
+		e.Source = b.GetSource()
+		if at := strings.LastIndexByte(e.Error, '\n'); at >= 0 {
+			e.Error, e.Cause = e.Error[:at], e.Error[at+1:]
+		}
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// failedStarts returns the jobs that would have deployed an app, but have failed before they came to any app, for example
+// on a mistake in the project file.
+func failedStarts(app *apppb.Ref, failed []*jobpb.Job) (entries []*versionEntry) {
+	for _, job := range failed {
+		spec := job.GetSpec()
+		hasBegun := slices.ContainsFunc(job.GetStages(), func(s *jobpb.Stage) bool { return s.GetApp() != "" })
+		isForApp := spec.GetApp() == "" || spec.GetApp() == app.GetApp()
+		if spec.GetOperation() == jobpb.Operation_OPERATION_UP && isForApp && !hasBegun {
+			entries = append(entries, &versionEntry{
+				ID: job.GetId(), JobID: job.GetId(), What: "Deployment", At: job.GetCreatedAt(), By: job.GetActor(),
+				State: jobState(job), Error: job.GetError(), Source: spec.GetSource(),
+			})
+		}
+	}
+	return entries
+}
+
+// datedRecord is a build, deployment or release, with when and by whom it was made.
 type datedRecord interface {
 	record
 	GetId() string

@@ -22,7 +22,7 @@ const volumeJobsShown = 12
 
 // findVolume returns the volume in the page's address, and all volumes of its workspace.
 func findVolume(v *view) (*volumepb.Volume, []*volumepb.Volume, error) {
-	all, err := listVolumes(v, v.workspaceRef())
+	all, err := listVolumes(v, v.WorkspaceRef())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -43,7 +43,7 @@ func loadVolume(v *view) (any, error) {
 		Kind:     "volume",
 		Ref:      v.storageRef(),
 		Size:     newVolumeRow(volume, v.now).Size,
-		Notes:    prepare.VolumeNotes(volume, v.now.UTC()),
+		Notes:    prepare.VolumeNotes(volume, v.now),
 		Location: fmt.Sprintf("This volume is not backed up: "+prepare.BucketRemedy+".", v.PathValue("name")),
 	}
 	p.Actions = append(p.Actions, pageLink{"Files", p.Path("files")})
@@ -55,7 +55,7 @@ func loadVolume(v *view) (any, error) {
 		p.Actions = append(p.Actions, pageLink{"Restore on another machine", p.Path("restore")})
 	}
 	if volume.GetCopies() != nil {
-		p.Location = `Its backups are only on the machines. For backups elsewhere, run "waypoint backup setup".`
+		p.Location = "Its backups are only on the machines. For backups elsewhere, an admin sets up a bucket."
 	}
 	if volume.GetProblem() != "" {
 		p.Problems = append(p.Problems, warning(capital(volume.GetProblem())))
@@ -109,7 +109,7 @@ func (p *storagePage) addCopies(copies *copiespb.Volume, now time.Time) {
 	for _, e := range copies.GetEvictions() {
 		p.addPast(backupEvent{
 			At:     e.GetEvictedAt(),
-			State:  inactive("Deleted the backup of " + exact(e.GetSnapshot().GetCreatedAt())),
+			State:  inactive("Deleted the backup of " + prepare.LocalTime(e.GetSnapshot().GetCreatedAt().AsTime(), now)),
 			Detail: "The volume storage on " + e.GetMachine() + " was filling up.",
 		})
 	}

@@ -94,7 +94,7 @@ func restoredUntil(spec *jobpb.Spec) *timestamppb.Timestamp {
 }
 
 func volumeRestoreJob(v *view, volume *volumepb.Volume, hosts prepare.Hosts) (*jobpb.Spec, error) {
-	until, err := prepare.BackupTime(restoreTimeField(v).Value, v.now.UTC())
+	until, err := prepare.BackupTime(restoreTimeField(v).Value, v.now)
 	if err != nil {
 		return nil, err
 	}
@@ -114,8 +114,8 @@ func restoreVolumeDialog(v *view) (*dialog, error) {
 	d := volumeDialog(v, "Restore")
 	d.Name = spec.GetVolume()
 	d.Subject = volume.GetBackups().GetId() + " " + volume.GetVolume().Agent() + " " + timeParameter(until)
-	d.Effects = []string{prepare.DescribeRestore(volume, spec.GetTarget().GetHost(), until, v.now.UTC())}
-	d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.workspaceRef(), prepare.SavedAt(volume, until)))
+	d.Effects = []string{prepare.DescribeRestore(volume, spec.GetTarget().GetHost(), until, v.now)}
+	d.warn(prepare.SecretsWarning(v.ctx, v.conn, v.WorkspaceRef(), prepare.SavedAt(volume, until)))
 	d.run = func() (string, error) { return submit(v, spec) }
 	return d, nil
 }
@@ -158,7 +158,7 @@ func moveVolumeDialog(v *view) (*dialog, error) {
 		d.Button = "Move and accept the loss"
 		d.Effects = []string{"Machine " + writer + " cannot hand the volume over. If a copy is known to have every " +
 			"confirmed write, that copy takes over automatically. Otherwise you can continue with the newest reachable copy."}
-		d.Warnings = []string{prepare.DescribeLoss(all, writer, v.now.UTC())}
+		d.Warnings = []string{prepare.DescribeLoss(all, writer, v.now)}
 	}
 	d.run = func() (string, error) {
 		_, err := copiespb.NewCopiesServiceClient(v.changes()).Move(v.ctx, &copiespb.MoveRequest{

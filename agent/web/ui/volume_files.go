@@ -5,9 +5,7 @@ import (
 	"io/fs"
 	"mime"
 	"net/http"
-	"net/url"
 	"path"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -15,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/apppb"
-	"waypoint/api/historypb"
 	"waypoint/api/jobpb"
 	volumefiles "waypoint/client/files"
 	"waypoint/errs"
@@ -58,23 +55,21 @@ func (v *view) backupOfFiles() (*backupView, error) {
 	return findBackup(v, v.URL.Query().Get("backup"))
 }
 
-// useFiles opens the file or directory in the page's address, in a backup unless that is nil.
-func (v *view) useFiles(backup *backupView, access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
-	if !utf8.ValidString(v.filePath()) {
-		return errs.New(errs.Invalid, "the name %q is not UTF-8: download the directory that contains it", v.filePath())
+// useFiles opens a file or directory of the page's volume, in a backup unless that is nil.
+func (v *view) useFiles(backup *backupView, file string, access jobpb.FilesWork_Access, use func(filetree.Tree) error) error {
+	if !utf8.ValidString(file) {
+		return errs.New(errs.Invalid, "the name %q is not UTF-8: download the directory that contains it", file)
 	}
 	ref := v.storageRef()
 	options := volumefiles.Options{
 		Project: ref.GetProject(), Workspace: ref.GetWorkspace(), Volume: ref.GetApp(),
-		Path: v.filePath(), Access: access,
+		Path: file, Access: access,
 	}
 	if backup != nil {
-		volumes := backup.GetVolumes()
-		at := slices.IndexFunc(volumes, func(volume *historypb.Volume) bool { return volume.GetName() == ref.GetApp() })
-		if at < 0 || volumes[at].GetReadAt() == nil {
+		options.At = backup.readAt(ref.GetApp())
+		if options.At == nil {
 			return errs.New(errs.NotFound, "backup %s cannot show the files of volume %s", backup.GetId(), ref.GetApp())
 		}
-		options.At = volumes[at].GetReadAt()
 	}
 	return volumefiles.Use(v.ctx, v.changes(), options, use)
 }
@@ -85,7 +80,7 @@ func loadFiles(v *view) (any, error) {
 		return nil, err
 	}
 	p := &filesPage{Ref: v.storageRef(), Backup: backup, Dir: v.filePath()}
-	err = v.useFiles(backup, jobpb.FilesWork_ACCESS_LIST, func(tree filetree.Tree) error {
+	err = v.useFiles(backup, v.filePath(), jobpb.FilesWork_ACCESS_LIST, func(tree filetree.Tree) error {
 		return p.list(tree, v.URL.Query().Get("after"))
 	})
 	return p, err
@@ -152,34 +147,6 @@ func (p *filesPage) Parents() []pageLink {
 	return links[:len(links)-1]
 }
 
-// findFileDialog asks for the path of a deleted file. The cluster's plan finds its last version in the journal, which
-// also has the files that no backup has seen.
-func findFileDialog(v *view) (*dialog, error) {
-	ref := v.storageRef()
-	file := entered(v, "file", strings.TrimSuffix(v.filePath(), "/")+"/")
-	d := &dialog{
-		Title:  "Restore a deleted file of " + ref.GetApp(),
-		Button: "Continue",
-		Back:   pageLink{appName(ref), partPath("volume", ref)},
-		Effects: []string{"With a bucket, the cluster looks for the last version from before the deletion. " +
-			"Otherwise it uses the newest backup. The next page shows the version, and asks you to confirm."},
-		Fields: []dialogField{{
-			Name: "file", Label: "Path of the file or directory", Value: file,
-			Hint: "The path starts at the volume's root, as in /2026/photo.jpg. If you do not know it, browse a backup.",
-		}},
-		Other: &pageLink{"Browse the backups", projectFormPath(ref, "backups")},
-	}
-	d.run = func() (string, error) {
-		if path.Join("/", file) == "/" {
-			return "", errs.New(errs.Invalid, "enter the path of the file or directory")
-		}
-		query := url.Values{"workspace": {ref.GetWorkspace()}, "target": {ref.GetApp() + ":" + path.Join("/", file)}}
-		_, err := planRestore(v, query)
-		return restorePagePath(ref.GetProject(), "restore", query), err
-	}
-	return d, nil
-}
-
 // downloadFile sends a file of a volume, or a directory as a tar archive.
 func downloadFile(v *view, w http.ResponseWriter) error {
 	backup, err := v.backupOfFiles()
@@ -187,7 +154,7 @@ func downloadFile(v *view, w http.ResponseWriter) error {
 		return err
 	}
 	body := &attachment{w: w, name: path.Base(v.PathValue("name") + v.filePath())}
-	return body.finish(v.useFiles(backup, jobpb.FilesWork_ACCESS_READ, func(tree filetree.Tree) error {
+	return body.finish(v.useFiles(backup, v.filePath(), jobpb.FilesWork_ACCESS_READ, func(tree filetree.Tree) error {
 		return body.copyFrom(tree, v.filePath())
 	}))
 }

@@ -32,7 +32,7 @@ func loadWebhook(v *view) (any, error) {
 		return nil, errs.New(errs.Conflict,
 			"project %s has no Git repository, so it needs no webhook", project.GetName())
 	}
-	page := &webhookPage{Ref: v.workspaceRef(), Project: project}
+	page := &webhookPage{Ref: v.WorkspaceRef(), Project: project}
 	page.URL, page.Note = prepare.WebhookURL(v.ctx, v.conn, project.GetName())
 	return page, nil
 }

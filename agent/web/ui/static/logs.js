@@ -155,18 +155,19 @@ function scrollToSelected() {
 
 function row(line) {
 	const element = document.createElement("div");
-	const mark = { stderr: "!", entrypoint: "*", request: ">", gap: "▲" }[line.source] || "";
+	const kind = { 4: "refused", 5: "failed" }[Math.floor(line.status / 100)] || line.source || "";
+	const mark = { stderr: "!", entrypoint: "*", request: ">", refused: "▲", failed: "✕", gap: "▲" }[kind] || "";
 	element.setAttribute("role", "option");
 	element.id = name(line);
-	element.className = line.source || "";
+	element.className = kind;
 	element.append(
-		part("from clock", time(line).slice(11, 19)),
-		part("from ms", time(line).slice(19, 23)),
+		part("from clock", localTime(line).slice(11, 19)),
+		part("from ms", localTime(line).slice(19, 23)),
 		part("from id", line.id.slice(-6)),
 		part("mark", mark),
 		highlighted(line.text),
 	);
-	if (mark) element.querySelector(".mark").title = line.source;
+	if (mark) element.querySelector(".mark").title = kind;
 	element.line = line;
 	return element;
 }
@@ -197,13 +198,20 @@ function highlighted(text) {
 const name = (line) => line.id + "-" + (line.seq || "gap" + line.time);
 // A gap before the first line of an instance has no time.
 const time = (line) => line.time ? new Date(line.time).toISOString() : "";
+// localTime is like time, in the reader's zone and without its name.
+function localTime(line) {
+	if (!line.time) return "";
+	const offset = new Date(line.time).getTimezoneOffset() * 60000;
+	return new Date(line.time - offset).toISOString().slice(0, 23).replace("T", " ");
+}
 const written = (line) => `${time(line)} ${line.id.slice(-6)} ${line.text}`;
 
 // describe shows the number of lines, and the whole text of the selected line.
 function describe() {
 	const format = (number) => number.toLocaleString("en");
 	const filteredHere = search.value && !filters.elements.since.value;
-	const numbers = [format(shown.length) + (filteredHere ? ` of ${format(lines.length)} lines` : " lines")];
+	const unit = (filteredHere ? lines : shown).length === 1 ? " line" : " lines";
+	const numbers = [format(shown.length) + (filteredHere ? ` of ${format(lines.length)}` : "") + unit];
 	if (reading && connection.socket) numbers.push("reading the history…");
 	if (dropped) numbers.push(`${format(dropped)} older ones were dropped: the page keeps ${format(limit)}`);
 	if (!connection.socket && lines.length > limit) numbers.push("the page is full: press Continue for newer lines");
@@ -213,7 +221,7 @@ function describe() {
 	details.hidden = !selected;
 	if (!selected) return;
 	const source = selected.source ? " · " + selected.source : "";
-	details.firstElementChild.textContent = `${time(selected)} · instance ${selected.id}${source}`;
+	details.firstElementChild.textContent = `${localTime(selected)} · instance ${selected.id}${source}`;
 	details.lastElementChild.textContent = selected.text;
 }
 

@@ -5,6 +5,10 @@
 const silence = 1500; // ms without a message after which the page gives the server up
 const banner = document.getElementById("connection");
 
+// The server writes times in this zone.
+// biome-ignore lint/suspicious/noDocumentCookie: The cookie must be set before the WebSocket opens, so at once.
+document.cookie = `waypoint-zone=${Intl.DateTimeFormat().resolvedOptions().timeZone}; path=/; max-age=31536000; samesite=lax`;
+
 // Connection opens a WebSocket again whenever it is lost or silent. Browsers then use another
 // address of the host's name, so the new WebSocket may lead to another server.
 class Connection {
