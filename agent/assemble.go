@@ -228,6 +228,7 @@ func (a *Agent) newLeaderTasks(cfg Config, store *state.Store) {
 	handovers := leader.Loop{Store: store, Now: now, Logger: a.logger.Named("copies")}
 	a.whileLeader("copies", func(ctx context.Context, term leader.Term) error { return handovers.Run(ctx, term, copies.Plan) })
 
+	a.lookForReleases(leader.Loop{Store: store, Now: now, Logger: a.logger.Named("releases")})
 	a.lookAfterBucket(store)
 	a.keepJournals(store)
 

@@ -118,6 +118,7 @@ Network            the machines' own
 New volumes        plain, on one machine
 Patch window       off
 Impaired machines  are drained
+New releases       are looked for every week, if the servers have a published release
 `, "machine", "settings")
 	w.Cluster.Answer(set, &machinepb.SetSettingsResponse{Settings: &machinepb.Settings{
 		Remote: true, Servers: 5, Network: machinepb.Network_NETWORK_MESH, MeshPrefix: "100.97.0.0/24", MeshPort: 9706,
@@ -129,6 +130,7 @@ Network            WireGuard mesh 100.97.0.0/24, on UDP port 9706
 New volumes        plain, on one machine
 Patch window       off
 Impaired machines  are drained
+New releases       are looked for every week, if the servers have a published release
 `, "machine", "settings", "-servers=5")
 	if got := w.Cluster.Request(set).(*machinepb.SetSettingsRequest); got.Remote != nil || got.GetServers() != 5 {
 		t.Errorf("asked for %v", got)

@@ -34,6 +34,9 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 	if change != nil && change.AutomaticDrains != nil && o.active(nodeVersion9) {
 		row.AutomaticDrainsOff = !change.GetAutomaticDrains()
 	}
+	if err := applyReleaseCheck(o, row, c); err != nil {
+		return nil, err
+	}
 	row.Servers = cmp.Or(change.GetServers(), old.GetServers())
 	row.VolumeCopies = cmp.Or(change.GetVolumeCopies(), old.GetVolumeCopies())
 	row.Network = cmp.Or(change.GetNetwork(), old.GetNetwork())
@@ -56,6 +59,29 @@ func machineSettingsSet(o *op, c *commandpb.MachineSettingsSet) (*commandpb.Resu
 		return nil, err
 	}
 	return done(), nil
+}
+
+// applyReleaseCheck switches the check for new releases, or records its result.
+func applyReleaseCheck(o *op, row *machinepb.Settings, c *commandpb.MachineSettingsSet) error {
+	change := c.GetChange()
+	switch {
+	case !o.active(nodeVersion9):
+	case c.GetReleaseCheck() != nil:
+		if err := o.leaderOnly(); err != nil {
+			return err
+		}
+		if !row.GetReleaseCheckOff() { // An admin may have turned it off during the request.
+			row.ReleaseCheck = c.GetReleaseCheck()
+		}
+	case change.GetReleaseCheck():
+		row.ReleaseCheckOff = false
+		row.ReleaseCheck = cmp.Or(row.GetReleaseCheck(), &machinepb.ReleaseCheck{})
+		row.ReleaseCheck.DueAt = o.now
+	case change != nil && change.ReleaseCheck != nil:
+		row.ReleaseCheckOff = true
+		row.ReleaseCheck = nil
+	}
+	return nil
 }
 
 func sameNetwork(a, b *machinepb.Settings) bool {

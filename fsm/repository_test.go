@@ -12,6 +12,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/gitpb"
 	"waypoint/api/jobpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/previewpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -153,4 +154,25 @@ func TestASwitchDecidesAboutPreviewsUntilABlockDoes(t *testing.T) {
 	m.ok(m.as(push, set(block)))
 	m.refused(errs.Conflict, m.do(set(on)))
 	m.refused(errs.Conflict, m.do(set(nil)))
+}
+
+func TestOnlyTheLeaderReportsReleasesAndOnlyWhileTheCheckIsOn(t *testing.T) {
+	m := newShop(t)
+	found := &commandpb.MachineSettingsSet{ReleaseCheck: &machinepb.ReleaseCheck{Release: "9.0.0"}}
+	turn := func(on bool) {
+		m.ok(m.do(&commandpb.MachineSettingsSet{Change: &machinepb.SetSettingsRequest{ReleaseCheck: &on}}))
+	}
+	check := func() *machinepb.ReleaseCheck { return m.store.Read().MachineSettings().GetReleaseCheck() }
+	m.refused(errs.PermissionDenied, m.do(found))
+	m.ok(m.lead(found))
+
+	turn(false)
+	m.unchanged(m.lead(found))
+	if check() != nil {
+		t.Errorf("the check is off, and has %v", check())
+	}
+	turn(true)
+	if due := check().GetDueAt().AsTime(); !due.Equal(m.now) {
+		t.Errorf("the check is due at %s, want now", due)
+	}
 }

@@ -12,6 +12,8 @@ var (
 	Release = "0.7.0-dev" // semantic version
 	Commit  = "unknown"   // short git hash, with "-dirty" if the tree was changed
 	URL     = ""          // of the folder with the files of this release, if it is published
+	ListURL = ""          // of the newest list of releases, unless that is beside the folder
+	Key     = ""          // with which the publisher signs that list: an SSH public key in base64
 )
 
 // Build describes this build.

@@ -11909,6 +11909,7 @@ func (x *TableRows) GetRows() uint64 {
 type MachineSettingsSet struct {
 	state         protoimpl.MessageState        `protogen:"open.v1"`
 	Change        *machinepb.SetSettingsRequest `protobuf:"bytes,1,opt,name=change,proto3" json:"change,omitempty"`
+	ReleaseCheck  *machinepb.ReleaseCheck       `protobuf:"bytes,2,opt,name=release_check,json=releaseCheck,proto3" json:"release_check,omitempty"` // only from the leader; since version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11946,6 +11947,13 @@ func (*MachineSettingsSet) Descriptor() ([]byte, []int) {
 func (x *MachineSettingsSet) GetChange() *machinepb.SetSettingsRequest {
 	if x != nil {
 		return x.Change
+	}
+	return nil
+}
+
+func (x *MachineSettingsSet) GetReleaseCheck() *machinepb.ReleaseCheck {
+	if x != nil {
+		return x.ReleaseCheck
 	}
 	return nil
 }
@@ -14234,9 +14242,10 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x06tables\x18\x01 \x03(\v2\x1b.waypoint.command.TableRowsR\x06tables\"5\n" +
 	"\tTableRows\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\x04R\x04rows\"R\n" +
+	"\x04rows\x18\x02 \x01(\x04R\x04rows\"\x97\x01\n" +
 	"\x12MachineSettingsSet\x12<\n" +
-	"\x06change\x18\x01 \x01(\v2$.waypoint.machine.SetSettingsRequestR\x06change\"r\n" +
+	"\x06change\x18\x01 \x01(\v2$.waypoint.machine.SetSettingsRequestR\x06change\x12C\n" +
+	"\rrelease_check\x18\x02 \x01(\v2\x1e.waypoint.machine.ReleaseCheckR\freleaseCheck\"r\n" +
 	"\x0fMachineRegister\x123\n" +
 	"\amachine\x18\x01 \x01(\v2\x19.waypoint.machine.MachineR\amachine\x12*\n" +
 	"\x05token\x18\x02 \x01(\v2\x14.waypoint.auth.TokenR\x05token\"#\n" +
@@ -14609,25 +14618,26 @@ var file_api_commandpb_command_proto_goTypes = []any{
 	(*lockpb.TxnRequest)(nil),               // 269: waypoint.lock.TxnRequest
 	(*lockpb.Lease)(nil),                    // 270: waypoint.lock.Lease
 	(*machinepb.SetSettingsRequest)(nil),    // 271: waypoint.machine.SetSettingsRequest
-	(*machinepb.LabelRequest)(nil),          // 272: waypoint.machine.LabelRequest
-	(*machinepb.Facts)(nil),                 // 273: waypoint.machine.Facts
-	(machinepb.Drain_Reason)(0),             // 274: waypoint.machine.Drain.Reason
-	(machinepb.Drain_Phase)(0),              // 275: waypoint.machine.Drain.Phase
-	(*copiespb.ProvideRequest)(nil),         // 276: waypoint.copies.ProvideRequest
-	(*copiespb.ReportRequest)(nil),          // 277: waypoint.copies.ReportRequest
-	(*copiespb.SetConfirmersRequest)(nil),   // 278: waypoint.copies.SetConfirmersRequest
-	(*copiespb.TakeSnapshotRequest)(nil),    // 279: waypoint.copies.TakeSnapshotRequest
-	(*copiespb.PlacedRequest)(nil),          // 280: waypoint.copies.PlacedRequest
-	(*copiespb.MoveRequest)(nil),            // 281: waypoint.copies.MoveRequest
-	(*copiespb.RestoreRequest)(nil),         // 282: waypoint.copies.RestoreRequest
-	(updatepb.Step)(0),                      // 283: waypoint.update.Step
-	(*checkpointpb.Checkpoint)(nil),         // 284: waypoint.checkpoint.Checkpoint
-	(*copiespb.DeleteSnapshotsRequest)(nil), // 285: waypoint.copies.DeleteSnapshotsRequest
-	(*copiespb.RemoveRequest)(nil),          // 286: waypoint.copies.RemoveRequest
-	(*bucketpb.Successor)(nil),              // 287: waypoint.bucket.Successor
-	(*checkpointpb.Missing)(nil),            // 288: waypoint.checkpoint.Missing
-	(*copiespb.Round)(nil),                  // 289: waypoint.copies.Round
-	(*machinepb.Impairment)(nil),            // 290: waypoint.machine.Impairment
+	(*machinepb.ReleaseCheck)(nil),          // 272: waypoint.machine.ReleaseCheck
+	(*machinepb.LabelRequest)(nil),          // 273: waypoint.machine.LabelRequest
+	(*machinepb.Facts)(nil),                 // 274: waypoint.machine.Facts
+	(machinepb.Drain_Reason)(0),             // 275: waypoint.machine.Drain.Reason
+	(machinepb.Drain_Phase)(0),              // 276: waypoint.machine.Drain.Phase
+	(*copiespb.ProvideRequest)(nil),         // 277: waypoint.copies.ProvideRequest
+	(*copiespb.ReportRequest)(nil),          // 278: waypoint.copies.ReportRequest
+	(*copiespb.SetConfirmersRequest)(nil),   // 279: waypoint.copies.SetConfirmersRequest
+	(*copiespb.TakeSnapshotRequest)(nil),    // 280: waypoint.copies.TakeSnapshotRequest
+	(*copiespb.PlacedRequest)(nil),          // 281: waypoint.copies.PlacedRequest
+	(*copiespb.MoveRequest)(nil),            // 282: waypoint.copies.MoveRequest
+	(*copiespb.RestoreRequest)(nil),         // 283: waypoint.copies.RestoreRequest
+	(updatepb.Step)(0),                      // 284: waypoint.update.Step
+	(*checkpointpb.Checkpoint)(nil),         // 285: waypoint.checkpoint.Checkpoint
+	(*copiespb.DeleteSnapshotsRequest)(nil), // 286: waypoint.copies.DeleteSnapshotsRequest
+	(*copiespb.RemoveRequest)(nil),          // 287: waypoint.copies.RemoveRequest
+	(*bucketpb.Successor)(nil),              // 288: waypoint.bucket.Successor
+	(*checkpointpb.Missing)(nil),            // 289: waypoint.checkpoint.Missing
+	(*copiespb.Round)(nil),                  // 290: waypoint.copies.Round
+	(*machinepb.Impairment)(nil),            // 291: waypoint.machine.Impairment
 }
 var file_api_commandpb_command_proto_depIdxs = []int32{
 	2,   // 0: waypoint.command.Entry.commands:type_name -> waypoint.command.Command
@@ -14970,39 +14980,40 @@ var file_api_commandpb_command_proto_depIdxs = []int32{
 	229, // 337: waypoint.command.Counters.created_at:type_name -> google.protobuf.Timestamp
 	154, // 338: waypoint.command.SnapshotEnd.tables:type_name -> waypoint.command.TableRows
 	271, // 339: waypoint.command.MachineSettingsSet.change:type_name -> waypoint.machine.SetSettingsRequest
-	217, // 340: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
-	202, // 341: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
-	272, // 342: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
-	273, // 343: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
-	183, // 344: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
-	274, // 345: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
-	229, // 346: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
-	219, // 347: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
-	275, // 348: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
-	276, // 349: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
-	277, // 350: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
-	278, // 351: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
-	279, // 352: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
-	280, // 353: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
-	281, // 354: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
-	282, // 355: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
-	186, // 356: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
-	283, // 357: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
-	186, // 358: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
-	284, // 359: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
-	184, // 360: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
-	285, // 361: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
-	286, // 362: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
-	185, // 363: waypoint.command.CopiesAdvance.impaired:type_name -> waypoint.command.CopiesAdvance.ImpairedEntry
-	287, // 364: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
-	288, // 365: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
-	289, // 366: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
-	290, // 367: waypoint.command.CopiesAdvance.ImpairedEntry.value:type_name -> waypoint.machine.Impairment
-	368, // [368:368] is the sub-list for method output_type
-	368, // [368:368] is the sub-list for method input_type
-	368, // [368:368] is the sub-list for extension type_name
-	368, // [368:368] is the sub-list for extension extendee
-	0,   // [0:368] is the sub-list for field type_name
+	272, // 340: waypoint.command.MachineSettingsSet.release_check:type_name -> waypoint.machine.ReleaseCheck
+	217, // 341: waypoint.command.MachineRegister.machine:type_name -> waypoint.machine.Machine
+	202, // 342: waypoint.command.MachineRegister.token:type_name -> waypoint.auth.Token
+	273, // 343: waypoint.command.MachineLabel.request:type_name -> waypoint.machine.LabelRequest
+	274, // 344: waypoint.command.MachineReport.facts:type_name -> waypoint.machine.Facts
+	183, // 345: waypoint.command.MachineReport.instance_memory:type_name -> waypoint.command.MachineReport.InstanceMemoryEntry
+	275, // 346: waypoint.command.MachineDrain.reason:type_name -> waypoint.machine.Drain.Reason
+	229, // 347: waypoint.command.PatchStart.window_end:type_name -> google.protobuf.Timestamp
+	219, // 348: waypoint.command.PatchAdvance.round:type_name -> waypoint.machine.PatchRound
+	276, // 349: waypoint.command.MachineProgress.phase:type_name -> waypoint.machine.Drain.Phase
+	277, // 350: waypoint.command.CopiesProvide.request:type_name -> waypoint.copies.ProvideRequest
+	278, // 351: waypoint.command.CopiesReport.request:type_name -> waypoint.copies.ReportRequest
+	279, // 352: waypoint.command.CopiesConfirmers.request:type_name -> waypoint.copies.SetConfirmersRequest
+	280, // 353: waypoint.command.CopiesSnapshot.request:type_name -> waypoint.copies.TakeSnapshotRequest
+	281, // 354: waypoint.command.CopiesPlaced.request:type_name -> waypoint.copies.PlacedRequest
+	282, // 355: waypoint.command.CopiesMove.request:type_name -> waypoint.copies.MoveRequest
+	283, // 356: waypoint.command.CopiesRestore.request:type_name -> waypoint.copies.RestoreRequest
+	186, // 357: waypoint.command.UpdateAdvance.fence:type_name -> waypoint.deployment.Fence
+	284, // 358: waypoint.command.UpdateAdvance.step:type_name -> waypoint.update.Step
+	186, // 359: waypoint.command.CheckpointRecord.fence:type_name -> waypoint.deployment.Fence
+	285, // 360: waypoint.command.CheckpointRecord.checkpoint:type_name -> waypoint.checkpoint.Checkpoint
+	184, // 361: waypoint.command.CheckpointRecord.rounds:type_name -> waypoint.command.CheckpointRecord.RoundsEntry
+	286, // 362: waypoint.command.CopiesDeleteSnapshots.request:type_name -> waypoint.copies.DeleteSnapshotsRequest
+	287, // 363: waypoint.command.CopiesRemove.request:type_name -> waypoint.copies.RemoveRequest
+	185, // 364: waypoint.command.CopiesAdvance.impaired:type_name -> waypoint.command.CopiesAdvance.ImpairedEntry
+	288, // 365: waypoint.command.BucketReport.Others.successor:type_name -> waypoint.bucket.Successor
+	289, // 366: waypoint.command.CheckpointsAudit.Finding.missing:type_name -> waypoint.checkpoint.Missing
+	290, // 367: waypoint.command.CheckpointRecord.RoundsEntry.value:type_name -> waypoint.copies.Round
+	291, // 368: waypoint.command.CopiesAdvance.ImpairedEntry.value:type_name -> waypoint.machine.Impairment
+	369, // [369:369] is the sub-list for method output_type
+	369, // [369:369] is the sub-list for method input_type
+	369, // [369:369] is the sub-list for extension type_name
+	369, // [369:369] is the sub-list for extension extendee
+	0,   // [0:369] is the sub-list for field type_name
 }
 
 func init() { file_api_commandpb_command_proto_init() }

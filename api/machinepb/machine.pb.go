@@ -422,7 +422,7 @@ func (x Workload_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Workload_Outcome.Descriptor instead.
 func (Workload_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11, 0}
 }
 
 type Finding_Effect int32
@@ -474,7 +474,7 @@ func (x Finding_Effect) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Finding_Effect.Descriptor instead.
 func (Finding_Effect) EnumDescriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11, 0}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Machine is a computer of the cluster. It has a runner, a Docker engine and a machine service, and may have a server.
@@ -1514,8 +1514,11 @@ type Settings struct {
 	PatchingDeclined bool `protobuf:"varint,831,opt,name=patching_declined,json=patchingDeclined,proto3" json:"patching_declined,omitempty"`
 	// automatic_drains_off is true if impaired machines are only reported. Since node version 9.
 	AutomaticDrainsOff bool `protobuf:"varint,8,opt,name=automatic_drains_off,json=automaticDrainsOff,proto3" json:"automatic_drains_off,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// release_check_off is true if the leader must not ask for the list of releases. Since node version 9.
+	ReleaseCheckOff bool          `protobuf:"varint,9,opt,name=release_check_off,json=releaseCheckOff,proto3" json:"release_check_off,omitempty"`
+	ReleaseCheck    *ReleaseCheck `protobuf:"bytes,10,opt,name=release_check,json=releaseCheck,proto3" json:"release_check,omitempty"` // since node version 9
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -1625,6 +1628,98 @@ func (x *Settings) GetAutomaticDrainsOff() bool {
 	return false
 }
 
+func (x *Settings) GetReleaseCheckOff() bool {
+	if x != nil {
+		return x.ReleaseCheckOff
+	}
+	return false
+}
+
+func (x *Settings) GetReleaseCheck() *ReleaseCheck {
+	if x != nil {
+		return x.ReleaseCheck
+	}
+	return nil
+}
+
+// ReleaseCheck is what the leader has last found in the list of releases.
+type ReleaseCheck struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	DueAt   *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"` // of the next request
+	Problem string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`          // why the last one has failed; the other fields are then those of the one before
+	// The remaining fields are of the release to upgrade to. They are empty if there is none.
+	Release         string `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	Url             string `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`
+	InstallerSha256 string `protobuf:"bytes,5,opt,name=installer_sha256,json=installerSha256,proto3" json:"installer_sha256,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ReleaseCheck) Reset() {
+	*x = ReleaseCheck{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseCheck) ProtoMessage() {}
+
+func (x *ReleaseCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseCheck.ProtoReflect.Descriptor instead.
+func (*ReleaseCheck) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReleaseCheck) GetDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DueAt
+	}
+	return nil
+}
+
+func (x *ReleaseCheck) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *ReleaseCheck) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *ReleaseCheck) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ReleaseCheck) GetInstallerSha256() string {
+	if x != nil {
+		return x.InstallerSha256
+	}
+	return ""
+}
+
 // Labels are what an admin says about a machine, for the placement of apps.
 type Labels struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1636,7 +1731,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1743,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[8]
+	mi := &file_api_machinepb_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1756,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{8}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Labels) GetMachine() string {
@@ -1701,7 +1796,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1808,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[9]
+	mi := &file_api_machinepb_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1821,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{9}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Status) GetMachine() *Machine {
@@ -1805,7 +1900,7 @@ type Workload struct {
 
 func (x *Workload) Reset() {
 	*x = Workload{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1912,7 @@ func (x *Workload) String() string {
 func (*Workload) ProtoMessage() {}
 
 func (x *Workload) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[10]
+	mi := &file_api_machinepb_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1925,7 @@ func (x *Workload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workload.ProtoReflect.Descriptor instead.
 func (*Workload) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{10}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Workload) GetKind() string {
@@ -1896,7 +1991,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2003,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[11]
+	mi := &file_api_machinepb_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2016,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{11}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Finding) GetEffect() Finding_Effect {
@@ -1984,7 +2079,7 @@ type Check struct {
 
 func (x *Check) Reset() {
 	*x = Check{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2091,7 @@ func (x *Check) String() string {
 func (*Check) ProtoMessage() {}
 
 func (x *Check) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[12]
+	mi := &file_api_machinepb_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2104,7 @@ func (x *Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Check.ProtoReflect.Descriptor instead.
 func (*Check) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{12}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Check) GetMachine() string {
@@ -2034,7 +2129,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2141,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[13]
+	mi := &file_api_machinepb_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2154,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{13}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
 }
 
 type GetSettingsResponse struct {
@@ -2071,7 +2166,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2178,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[14]
+	mi := &file_api_machinepb_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,7 +2191,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{14}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetSettingsResponse) GetSettings() *Settings {
@@ -2118,13 +2213,14 @@ type SetSettingsRequest struct {
 	// An empty patch_window turns the window off. Since node version 6.
 	PatchWindow     *string `protobuf:"bytes,830,opt,name=patch_window,json=patchWindow,proto3,oneof" json:"patch_window,omitempty"`
 	AutomaticDrains *bool   `protobuf:"varint,7,opt,name=automatic_drains,json=automaticDrains,proto3,oneof" json:"automatic_drains,omitempty"` // since node version 9
+	ReleaseCheck    *bool   `protobuf:"varint,8,opt,name=release_check,json=releaseCheck,proto3,oneof" json:"release_check,omitempty"`          // true also lets the leader ask now; since node version 9
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2232,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[15]
+	mi := &file_api_machinepb_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2245,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{15}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetSettingsRequest) GetRemote() bool {
@@ -2208,6 +2304,13 @@ func (x *SetSettingsRequest) GetAutomaticDrains() bool {
 	return false
 }
 
+func (x *SetSettingsRequest) GetReleaseCheck() bool {
+	if x != nil && x.ReleaseCheck != nil {
+		return *x.ReleaseCheck
+	}
+	return false
+}
+
 type SetSettingsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
@@ -2217,7 +2320,7 @@ type SetSettingsResponse struct {
 
 func (x *SetSettingsResponse) Reset() {
 	*x = SetSettingsResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2332,7 @@ func (x *SetSettingsResponse) String() string {
 func (*SetSettingsResponse) ProtoMessage() {}
 
 func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[16]
+	mi := &file_api_machinepb_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2345,7 @@ func (x *SetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetSettingsResponse) GetSettings() *Settings {
@@ -2265,7 +2368,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2380,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[17]
+	mi := &file_api_machinepb_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2393,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RegisterRequest) GetMachine() *Machine {
@@ -2316,7 +2419,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2431,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[18]
+	mi := &file_api_machinepb_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2444,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RegisterResponse) GetMachine() *Machine {
@@ -2360,7 +2463,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2475,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[19]
+	mi := &file_api_machinepb_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2488,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -2403,7 +2506,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2518,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[20]
+	mi := &file_api_machinepb_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2531,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
 }
 
 type LabelRequest struct {
@@ -2444,7 +2547,7 @@ type LabelRequest struct {
 
 func (x *LabelRequest) Reset() {
 	*x = LabelRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2559,7 @@ func (x *LabelRequest) String() string {
 func (*LabelRequest) ProtoMessage() {}
 
 func (x *LabelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[21]
+	mi := &file_api_machinepb_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2572,7 @@ func (x *LabelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelRequest.ProtoReflect.Descriptor instead.
 func (*LabelRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LabelRequest) GetName() string {
@@ -2509,7 +2612,7 @@ type LabelResponse struct {
 
 func (x *LabelResponse) Reset() {
 	*x = LabelResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2624,7 @@ func (x *LabelResponse) String() string {
 func (*LabelResponse) ProtoMessage() {}
 
 func (x *LabelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[22]
+	mi := &file_api_machinepb_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2637,7 @@ func (x *LabelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelResponse.ProtoReflect.Descriptor instead.
 func (*LabelResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LabelResponse) GetLabels() *Labels {
@@ -2554,7 +2657,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2669,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[23]
+	mi := &file_api_machinepb_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2682,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{23}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListRequest) GetCheck() bool {
@@ -2606,7 +2709,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2721,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[24]
+	mi := &file_api_machinepb_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2734,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{24}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListResponse) GetMachines() []*Status {
@@ -2677,7 +2780,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2792,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[25]
+	mi := &file_api_machinepb_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2805,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{25}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
 }
 
 type CheckResponse struct {
@@ -2728,7 +2831,7 @@ type CheckResponse struct {
 
 func (x *CheckResponse) Reset() {
 	*x = CheckResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2843,7 @@ func (x *CheckResponse) String() string {
 func (*CheckResponse) ProtoMessage() {}
 
 func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[26]
+	mi := &file_api_machinepb_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2856,7 @@ func (x *CheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
 func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{26}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CheckResponse) GetMachines() []*Check {
@@ -2815,7 +2918,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2930,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[27]
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2943,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{27}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TrialRequest) GetRequired() []string {
@@ -2862,7 +2965,7 @@ type TrialResponse struct {
 
 func (x *TrialResponse) Reset() {
 	*x = TrialResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2874,7 +2977,7 @@ func (x *TrialResponse) String() string {
 func (*TrialResponse) ProtoMessage() {}
 
 func (x *TrialResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2887,7 +2990,7 @@ func (x *TrialResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
 func (*TrialResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TrialResponse) GetProgress() string {
@@ -2920,7 +3023,7 @@ type TrialResult struct {
 
 func (x *TrialResult) Reset() {
 	*x = TrialResult{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3035,7 @@ func (x *TrialResult) String() string {
 func (*TrialResult) ProtoMessage() {}
 
 func (x *TrialResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3048,7 @@ func (x *TrialResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResult.ProtoReflect.Descriptor instead.
 func (*TrialResult) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrialResult) GetPassed() bool {
@@ -2991,7 +3094,7 @@ type TrialFinding struct {
 
 func (x *TrialFinding) Reset() {
 	*x = TrialFinding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3106,7 @@ func (x *TrialFinding) String() string {
 func (*TrialFinding) ProtoMessage() {}
 
 func (x *TrialFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3119,7 @@ func (x *TrialFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialFinding.ProtoReflect.Descriptor instead.
 func (*TrialFinding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TrialFinding) GetMachine() string {
@@ -3061,7 +3164,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3176,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3189,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -3119,7 +3222,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3234,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3247,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -3163,7 +3266,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3175,7 +3278,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3188,7 +3291,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -3207,7 +3310,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3322,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3335,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -3251,7 +3354,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3366,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3379,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -3294,7 +3397,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3409,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3422,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
 }
 
 type WatchRequest struct {
@@ -3330,7 +3433,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3445,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3458,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -3394,7 +3497,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3509,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3522,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -3549,7 +3652,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[39]
+	mi := &file_api_machinepb_machine_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3664,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[39]
+	mi := &file_api_machinepb_machine_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3677,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{39}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Peer) GetName() string {
@@ -3783,7 +3886,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePHASE_DRAINING\x10\x01\x12\x11\n" +
 	"\rPHASE_DRAINED\x10\x02\x12\x12\n" +
-	"\x0ePHASE_RESUMING\x10\x03\"\xc1\x03\n" +
+	"\x0ePHASE_RESUMING\x10\x03\"\xb2\x04\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06remote\x18\x01 \x01(\bR\x06remote\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3797,7 +3900,16 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"portRanges\x12\"\n" +
 	"\fpatch_window\x18\xbe\x06 \x01(\tR\vpatchWindow\x12,\n" +
 	"\x11patching_declined\x18\xbf\x06 \x01(\bR\x10patchingDeclined\x120\n" +
-	"\x14automatic_drains_off\x18\b \x01(\bR\x12automaticDrainsOff\"\x9b\x01\n" +
+	"\x14automatic_drains_off\x18\b \x01(\bR\x12automaticDrainsOff\x12*\n" +
+	"\x11release_check_off\x18\t \x01(\bR\x0freleaseCheckOff\x12C\n" +
+	"\rrelease_check\x18\n" +
+	" \x01(\v2\x1e.waypoint.machine.ReleaseCheckR\freleaseCheck\"\xb2\x01\n" +
+	"\fReleaseCheck\x121\n" +
+	"\x06due_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\tR\x03url\x12)\n" +
+	"\x10installer_sha256\x18\x05 \x01(\tR\x0finstallerSha256\"\x9b\x01\n" +
 	"\x06Labels\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12<\n" +
 	"\x06values\x18\x02 \x03(\v2$.waypoint.machine.Labels.ValuesEntryR\x06values\x1a9\n" +
@@ -3851,7 +3963,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\"\x14\n" +
 	"\x12GetSettingsRequest\"M\n" +
 	"\x13GetSettingsResponse\x126\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xed\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"\xa9\x03\n" +
 	"\x12SetSettingsRequest\x12\x1b\n" +
 	"\x06remote\x18\x01 \x01(\bH\x00R\x06remote\x88\x01\x01\x123\n" +
 	"\anetwork\x18\x02 \x01(\x0e2\x19.waypoint.machine.NetworkR\anetwork\x12\x1f\n" +
@@ -3861,10 +3973,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\aservers\x18\x05 \x01(\rR\aservers\x12#\n" +
 	"\rvolume_copies\x18\x06 \x01(\rR\fvolumeCopies\x12'\n" +
 	"\fpatch_window\x18\xbe\x06 \x01(\tH\x01R\vpatchWindow\x88\x01\x01\x12.\n" +
-	"\x10automatic_drains\x18\a \x01(\bH\x02R\x0fautomaticDrains\x88\x01\x01B\t\n" +
+	"\x10automatic_drains\x18\a \x01(\bH\x02R\x0fautomaticDrains\x88\x01\x01\x12(\n" +
+	"\rrelease_check\x18\b \x01(\bH\x03R\freleaseCheck\x88\x01\x01B\t\n" +
 	"\a_remoteB\x0f\n" +
 	"\r_patch_windowB\x13\n" +
-	"\x11_automatic_drains\"M\n" +
+	"\x11_automatic_drainsB\x10\n" +
+	"\x0e_release_check\"M\n" +
 	"\x13SetSettingsResponse\x126\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1a.waypoint.machine.SettingsR\bsettings\"m\n" +
 	"\x0fRegisterRequest\x123\n" +
@@ -4007,7 +4121,7 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Impairment_Cause)(0),         // 1: waypoint.machine.Impairment.Cause
@@ -4025,154 +4139,157 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*Growth)(nil),                // 13: waypoint.machine.Growth
 	(*Drain)(nil),                 // 14: waypoint.machine.Drain
 	(*Settings)(nil),              // 15: waypoint.machine.Settings
-	(*Labels)(nil),                // 16: waypoint.machine.Labels
-	(*Status)(nil),                // 17: waypoint.machine.Status
-	(*Workload)(nil),              // 18: waypoint.machine.Workload
-	(*Finding)(nil),               // 19: waypoint.machine.Finding
-	(*Check)(nil),                 // 20: waypoint.machine.Check
-	(*GetSettingsRequest)(nil),    // 21: waypoint.machine.GetSettingsRequest
-	(*GetSettingsResponse)(nil),   // 22: waypoint.machine.GetSettingsResponse
-	(*SetSettingsRequest)(nil),    // 23: waypoint.machine.SetSettingsRequest
-	(*SetSettingsResponse)(nil),   // 24: waypoint.machine.SetSettingsResponse
-	(*RegisterRequest)(nil),       // 25: waypoint.machine.RegisterRequest
-	(*RegisterResponse)(nil),      // 26: waypoint.machine.RegisterResponse
-	(*RemoveRequest)(nil),         // 27: waypoint.machine.RemoveRequest
-	(*RemoveResponse)(nil),        // 28: waypoint.machine.RemoveResponse
-	(*LabelRequest)(nil),          // 29: waypoint.machine.LabelRequest
-	(*LabelResponse)(nil),         // 30: waypoint.machine.LabelResponse
-	(*ListRequest)(nil),           // 31: waypoint.machine.ListRequest
-	(*ListResponse)(nil),          // 32: waypoint.machine.ListResponse
-	(*CheckRequest)(nil),          // 33: waypoint.machine.CheckRequest
-	(*CheckResponse)(nil),         // 34: waypoint.machine.CheckResponse
-	(*TrialRequest)(nil),          // 35: waypoint.machine.TrialRequest
-	(*TrialResponse)(nil),         // 36: waypoint.machine.TrialResponse
-	(*TrialResult)(nil),           // 37: waypoint.machine.TrialResult
-	(*TrialFinding)(nil),          // 38: waypoint.machine.TrialFinding
-	(*DrainRequest)(nil),          // 39: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 40: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 41: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 42: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 43: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 44: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 45: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 46: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 47: waypoint.machine.Peer
-	nil,                           // 48: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 49: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 50: waypoint.machine.Status.LabelsEntry
-	nil,                           // 51: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 53: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 54: waypoint.copies.StoreFacts
-	(*Packages)(nil),              // 55: waypoint.machine.Packages
-	(*apppb.Ref)(nil),             // 56: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 57: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 58: waypoint.deployment.Cause
-	(*PatchRound)(nil),            // 59: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),       // 60: waypoint.copies.Volume
-	(*PatchRequest)(nil),          // 61: waypoint.machine.PatchRequest
-	(*RebootRequest)(nil),         // 62: waypoint.machine.RebootRequest
-	(*PatchResponse)(nil),         // 63: waypoint.machine.PatchResponse
-	(*RebootResponse)(nil),        // 64: waypoint.machine.RebootResponse
+	(*ReleaseCheck)(nil),          // 16: waypoint.machine.ReleaseCheck
+	(*Labels)(nil),                // 17: waypoint.machine.Labels
+	(*Status)(nil),                // 18: waypoint.machine.Status
+	(*Workload)(nil),              // 19: waypoint.machine.Workload
+	(*Finding)(nil),               // 20: waypoint.machine.Finding
+	(*Check)(nil),                 // 21: waypoint.machine.Check
+	(*GetSettingsRequest)(nil),    // 22: waypoint.machine.GetSettingsRequest
+	(*GetSettingsResponse)(nil),   // 23: waypoint.machine.GetSettingsResponse
+	(*SetSettingsRequest)(nil),    // 24: waypoint.machine.SetSettingsRequest
+	(*SetSettingsResponse)(nil),   // 25: waypoint.machine.SetSettingsResponse
+	(*RegisterRequest)(nil),       // 26: waypoint.machine.RegisterRequest
+	(*RegisterResponse)(nil),      // 27: waypoint.machine.RegisterResponse
+	(*RemoveRequest)(nil),         // 28: waypoint.machine.RemoveRequest
+	(*RemoveResponse)(nil),        // 29: waypoint.machine.RemoveResponse
+	(*LabelRequest)(nil),          // 30: waypoint.machine.LabelRequest
+	(*LabelResponse)(nil),         // 31: waypoint.machine.LabelResponse
+	(*ListRequest)(nil),           // 32: waypoint.machine.ListRequest
+	(*ListResponse)(nil),          // 33: waypoint.machine.ListResponse
+	(*CheckRequest)(nil),          // 34: waypoint.machine.CheckRequest
+	(*CheckResponse)(nil),         // 35: waypoint.machine.CheckResponse
+	(*TrialRequest)(nil),          // 36: waypoint.machine.TrialRequest
+	(*TrialResponse)(nil),         // 37: waypoint.machine.TrialResponse
+	(*TrialResult)(nil),           // 38: waypoint.machine.TrialResult
+	(*TrialFinding)(nil),          // 39: waypoint.machine.TrialFinding
+	(*DrainRequest)(nil),          // 40: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 41: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 42: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 43: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 44: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 45: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 46: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 47: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 48: waypoint.machine.Peer
+	nil,                           // 49: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 50: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 51: waypoint.machine.Status.LabelsEntry
+	nil,                           // 52: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 54: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 55: waypoint.copies.StoreFacts
+	(*Packages)(nil),              // 56: waypoint.machine.Packages
+	(*apppb.Ref)(nil),             // 57: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 58: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 59: waypoint.deployment.Cause
+	(*PatchRound)(nil),            // 60: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),       // 61: waypoint.copies.Volume
+	(*PatchRequest)(nil),          // 62: waypoint.machine.PatchRequest
+	(*RebootRequest)(nil),         // 63: waypoint.machine.RebootRequest
+	(*PatchResponse)(nil),         // 64: waypoint.machine.PatchResponse
+	(*RebootResponse)(nil),        // 65: waypoint.machine.RebootResponse
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	10, // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	52, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	53, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
 	14, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	52, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	52, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	53, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	53, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
 	9,  // 5: waypoint.machine.Machine.impairment:type_name -> waypoint.machine.Impairment
-	52, // 6: waypoint.machine.Machine.recovered_at:type_name -> google.protobuf.Timestamp
-	52, // 7: waypoint.machine.Machine.auto_drained_at:type_name -> google.protobuf.Timestamp
+	53, // 6: waypoint.machine.Machine.recovered_at:type_name -> google.protobuf.Timestamp
+	53, // 7: waypoint.machine.Machine.auto_drained_at:type_name -> google.protobuf.Timestamp
 	1,  // 8: waypoint.machine.Impairment.cause:type_name -> waypoint.machine.Impairment.Cause
-	52, // 9: waypoint.machine.Impairment.since:type_name -> google.protobuf.Timestamp
-	52, // 10: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	53, // 11: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	54, // 12: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	53, // 9: waypoint.machine.Impairment.since:type_name -> google.protobuf.Timestamp
+	53, // 10: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	54, // 11: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	55, // 12: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	12, // 13: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
 	11, // 14: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	55, // 15: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
-	52, // 16: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	56, // 15: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
+	53, // 16: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
 	2,  // 17: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
 	3,  // 18: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	56, // 19: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	57, // 19: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
 	13, // 20: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
-	52, // 21: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	53, // 21: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
 	4,  // 22: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
 	5,  // 23: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	52, // 24: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	52, // 25: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	53, // 24: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	53, // 25: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 26: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
-	16, // 27: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	57, // 28: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
-	48, // 29: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
-	8,  // 30: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	49, // 31: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
-	18, // 32: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	50, // 33: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	56, // 34: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
-	6,  // 35: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
-	7,  // 36: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	56, // 37: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
-	19, // 38: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
-	15, // 39: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	0,  // 40: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
-	15, // 41: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
-	8,  // 42: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
-	8,  // 43: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	51, // 44: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
-	16, // 45: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
-	17, // 46: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
-	15, // 47: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
-	34, // 48: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	58, // 49: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	59, // 50: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
-	20, // 51: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
-	19, // 52: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	37, // 53: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
-	38, // 54: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
-	38, // 55: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
-	4,  // 56: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	8,  // 57: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 58: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	10, // 59: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	8,  // 60: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	15, // 61: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	47, // 62: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	60, // 63: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	21, // 64: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	23, // 65: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	25, // 66: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	27, // 67: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	29, // 68: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	31, // 69: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	33, // 70: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	35, // 71: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
-	39, // 72: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	41, // 73: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	61, // 74: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
-	62, // 75: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
-	43, // 76: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	45, // 77: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	22, // 78: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	24, // 79: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	26, // 80: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	28, // 81: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	30, // 82: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	32, // 83: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	34, // 84: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	36, // 85: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
-	40, // 86: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	42, // 87: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	63, // 88: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
-	64, // 89: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
-	44, // 90: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	46, // 91: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	78, // [78:92] is the sub-list for method output_type
-	64, // [64:78] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	17, // 27: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
+	58, // 28: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	16, // 29: waypoint.machine.Settings.release_check:type_name -> waypoint.machine.ReleaseCheck
+	53, // 30: waypoint.machine.ReleaseCheck.due_at:type_name -> google.protobuf.Timestamp
+	49, // 31: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	8,  // 32: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
+	50, // 33: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	19, // 34: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
+	51, // 35: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	57, // 36: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	6,  // 37: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
+	7,  // 38: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
+	57, // 39: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	20, // 40: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
+	15, // 41: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	0,  // 42: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
+	15, // 43: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
+	8,  // 44: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
+	8,  // 45: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
+	52, // 46: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	17, // 47: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
+	18, // 48: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
+	15, // 49: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
+	35, // 50: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
+	59, // 51: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	60, // 52: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
+	21, // 53: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
+	20, // 54: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
+	38, // 55: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
+	39, // 56: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
+	39, // 57: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
+	4,  // 58: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	8,  // 59: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 60: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	10, // 61: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	8,  // 62: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	15, // 63: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	48, // 64: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	61, // 65: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	22, // 66: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	24, // 67: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	26, // 68: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	28, // 69: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	30, // 70: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	32, // 71: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	34, // 72: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	36, // 73: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
+	40, // 74: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	42, // 75: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	62, // 76: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
+	63, // 77: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
+	44, // 78: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	46, // 79: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	23, // 80: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	25, // 81: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	27, // 82: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	29, // 83: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	31, // 84: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	33, // 85: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	35, // 86: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	37, // 87: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	41, // 88: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	43, // 89: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	64, // 90: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
+	65, // 91: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
+	45, // 92: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	47, // 93: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	80, // [80:94] is the sub-list for method output_type
+	66, // [66:80] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -4182,14 +4299,14 @@ func file_api_machinepb_machine_proto_init() {
 	}
 	file_api_machinepb_patch_proto_init()
 	file_api_machinepb_machine_proto_msgTypes[2].OneofWrappers = []any{}
-	file_api_machinepb_machine_proto_msgTypes[15].OneofWrappers = []any{}
+	file_api_machinepb_machine_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

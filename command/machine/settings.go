@@ -16,8 +16,24 @@ import (
 	"waypoint/command/output"
 	"waypoint/errs"
 	"waypoint/internal/cron"
+	"waypoint/internal/release"
 	"waypoint/machine/admin/procedure"
+	"waypoint/version"
 )
+
+const settingsHelp = `Without flags, the command shows the settings. Only an admin can change them.
+
+With -remote, every user's "waypoint up" sends the project to the cluster. Scripts that must build or deploy on their
+own machine then need -local.
+
+"waypoint machine add" gives a new machine a server while the cluster has fewer servers than -servers. Otherwise the
+machine becomes a worker. Changing the number does not affect the current machines.
+
+-volume-copies does not affect existing volumes. For replication, the machines must reach each other on port 9707/tcp.
+
+The patch window lasts two hours from the -patch-window time. In that window, the cluster does what "waypoint machine
+patch -all" does, but only while any one machine can fail without causing an outage. A cluster of one or two machines
+is patched too, with an outage.`
 
 // SettingsCommand returns "waypoint machine settings".
 func SettingsCommand() *cli.Command {
@@ -36,22 +52,13 @@ func SettingsCommand() *cli.Command {
 	var automaticDrains bool
 	f.Bool(&automaticDrains, "automatic-drains",
 		"drain a machine that is impaired, and resume it when it is healthy; -automatic-drains=false turns that off")
+	var releaseCheck bool
+	f.Bool(&releaseCheck, "release-check",
+		"look for a new release of Waypoint now, and then every week; -release-check=false turns that off")
 	conn := cli.CallFlags(f)
 	return &cli.Command{
 		Synopsis: "Show or change the settings of all machines",
-		Help: `Without flags, the command shows the settings. Only an admin can change them.
-
-With -remote, every user's "waypoint up" sends the project to the cluster. Scripts that must build or deploy on their
-own machine then need -local.
-
-"waypoint machine add" gives a new machine a server while the cluster has fewer servers than -servers. Otherwise the
-machine becomes a worker. Changing the number does not affect the current machines.
-
--volume-copies does not affect existing volumes. For replication, the machines must reach each other on port 9707/tcp.
-
-The patch window lasts two hours from the -patch-window time. In that window, the cluster does what "waypoint machine
-patch -all" does, but only while any one machine can fail without causing an outage. A cluster of one or two machines
-is patched too, with an outage.`,
+		Help:     settingsHelp,
 		Examples: `waypoint machine settings
 			waypoint machine settings -remote
 			waypoint machine settings -servers=5
@@ -76,6 +83,9 @@ is patched too, with an outage.`,
 			}
 			if f.IsSet("automatic-drains") {
 				change.AutomaticDrains = &automaticDrains
+			}
+			if f.IsSet("release-check") {
+				change.ReleaseCheck = &releaseCheck
 			}
 			if f.IsSet("patch-window") {
 				start, err := parsePatchWindow(window)
@@ -141,6 +151,10 @@ func applySettings(
 	if change.AutomaticDrains != nil && change.GetAutomaticDrains() == reply.GetSettings().GetAutomaticDrainsOff() {
 		return nil, errs.New(errs.Unimplemented, `automatic drains need release 0.7 on all servers: run "waypoint machine upgrade"`)
 	}
+	isChecked := reply.GetSettings().GetReleaseCheck() != nil
+	if change.ReleaseCheck != nil && !isChecked && !reply.GetSettings().GetReleaseCheckOff() {
+		return nil, errs.New(errs.Unimplemented, `this needs release 0.7 on all servers: run "waypoint machine upgrade"`)
+	}
 	return reply.GetSettings(), nil
 }
 
@@ -172,5 +186,18 @@ func showSettings(w io.Writer, s *machinepb.Settings) error {
 	fields.Add("New volumes", volumes)
 	fields.Add("Patch window", cmp.Or(s.GetPatchWindow(), "off"))
 	fields.Add("Impaired machines", impaired)
+	fields.Add("New releases", describeReleaseCheck(s))
 	return fields.Write(w, "")
+}
+
+func describeReleaseCheck(s *machinepb.Settings) string {
+	switch check := s.GetReleaseCheck(); {
+	case s.GetReleaseCheckOff():
+		return "are not looked for"
+	case check.GetProblem() != "":
+		return "are unknown: " + check.GetProblem()
+	case release.IsOlder(version.Release, check.GetRelease()):
+		return check.GetRelease() + " is available"
+	}
+	return "are looked for every week, if the servers have a published release"
 }

@@ -47,7 +47,7 @@ func (o *fromOptions) open(env *cli.Env) (*programs.Source, error) {
 		return source, err
 	}
 	announce := func(file string) { fmt.Fprintln(env.Stderr, "downloading", output.Escape(file)) }
-	source.Fallback = &programs.Release{Name: version.Release, URL: url, Progress: announce}
+	source.Fallback = &programs.Release{Name: version.Release, URL: url, Key: version.Key, Progress: announce}
 	return source, nil
 }
 

@@ -68,6 +68,7 @@ func libraries() []library {
 		{"go.yaml.in/yaml/v4", "the lines of attributes in Compose files, which compose-go reads with it too"},
 		{"github.com/klauspost/compress", "compression of snapshots, job output and answers at URLs"},
 		{"go.opentelemetry.io/proto/otlp", "reads what drains send by OTLP, in tests"},
+		{"github.com/hiddeco/sshsig", "the signatures of ssh-keygen, for the list of releases"},
 		{"github.com/netresearch/go-cron", "cron expressions: the maintained fork of robfig/cron"},
 		{"github.com/GehirnInc/crypt", "the hashes that htpasswd makes besides bcrypt, among them its default"},
 		{"golang.zx2c4.com/wireguard/wgctrl", "configures WireGuard, in the kernel or in a process"},

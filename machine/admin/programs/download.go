@@ -4,23 +4,24 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"time"
+
+	"waypoint/internal/releaselist"
 )
 
 const (
 	sumsFile        = "SHA256SUMS"
 	downloadTimeout = 20 * time.Minute
-	maxRedirects    = 10
 )
 
 // Release is a release whose files can be downloaded.
 type Release struct {
 	Name     string            // such as "0.5.0"
 	URL      string            // of the folder with the files of "make release"
+	Key      string            // see version.Key; if it is set, the folder must have a signed list
 	Progress func(file string) // It is called before the download of programs.
 }
 
@@ -38,6 +39,9 @@ func (r *Release) download(ctx context.Context, file, arch string) (*Set, error)
 	sums, err := r.get(ctx, sumsFile)
 	if err != nil {
 		return nil, fmt.Errorf("get %s: %w", sumsFile, err)
+	}
+	if err := r.checkSigned(ctx, sums); err != nil {
+		return nil, err
 	}
 	wanted := sumOf(string(sums), file)
 	if wanted == "" {
@@ -64,6 +68,25 @@ func (r *Release) download(ctx context.Context, file, arch string) (*Set, error)
 	return set, err
 }
 
+// checkSigned refuses checksums that the publisher has not signed for this release.
+func (r *Release) checkSigned(ctx context.Context, sums []byte) error {
+	if r.Key == "" {
+		return nil
+	}
+	list, err := releaselist.Fetch(ctx, strings.TrimSuffix(r.URL, "/")+"/"+releaselist.FileName, r.Key)
+	if err != nil {
+		return err
+	}
+	entry, err := list.Find(r.Name)
+	if err != nil {
+		return err
+	}
+	if fmt.Sprintf("%x", sha256.Sum256(sums)) != entry.Sums {
+		return fmt.Errorf("%s is not the one that the publisher has signed, so it is damaged or was changed", sumsFile)
+	}
+	return nil
+}
+
 // sumOf returns a file's hash in the output of sha256sum, or "".
 func sumOf(sums, file string) string {
 	for line := range strings.Lines(sums) {
@@ -82,7 +105,7 @@ func (r *Release) get(ctx context.Context, file string) ([]byte, error) {
 	}
 	// Some servers call an archive's compression its encoding, which the client would then undo.
 	request.Header.Set("Accept-Encoding", "identity")
-	client := &http.Client{Timeout: downloadTimeout, CheckRedirect: checkRedirect}
+	client := &http.Client{Timeout: downloadTimeout, CheckRedirect: releaselist.CheckRedirect}
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
@@ -92,15 +115,4 @@ func (r *Release) get(ctx context.Context, file string) ([]byte, error) {
 		return nil, fmt.Errorf("the server answers with status %d", response.StatusCode)
 	}
 	return readAll(response.Body)
-}
-
-// checkRedirect keeps a download on HTTPS, because nothing else protects the checksums.
-func checkRedirect(next *http.Request, earlier []*http.Request) error {
-	switch {
-	case earlier[0].URL.Scheme == "https" && next.URL.Scheme != "https":
-		return errors.New("the server redirects to an address without HTTPS")
-	case len(earlier) >= maxRedirects:
-		return errors.New("the server redirects too often")
-	}
-	return nil
 }

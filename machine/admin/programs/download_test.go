@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"waypoint/test/mirror"
 	"waypoint/test/must"
 )
 
@@ -64,11 +65,30 @@ func TestMissingProgramsAreDownloadedOnceAndChecked(t *testing.T) {
 	}
 }
 
-func TestDownloadsStayOnHTTPS(t *testing.T) {
-	secure := httptest.NewRequest(http.MethodGet, "https://127.0.0.1/", nil)
-	plain := httptest.NewRequest(http.MethodGet, "http://127.0.0.1/", nil)
-	must.NoError(t, checkRedirect(secure, []*http.Request{secure}))
-	if checkRedirect(plain, []*http.Request{secure}) == nil {
-		t.Error("a redirect may leave HTTPS")
+func TestAProgramWithAKeyDownloadsOnlyWhatIsSigned(t *testing.T) {
+	const file = "waypoint_0.3.0_linux_arm64.tar.gz"
+	data := archive(t, release(t, elf.EM_AARCH64, elf.EM_X86_64, "amd64"))
+	publisher, forger := mirror.NewKey(t), mirror.NewKey(t)
+	for failure, publish := range map[string]func(m *mirror.Mirror){
+		"":              func(m *mirror.Mirror) { m.Publish("0.3.0", publisher, file, data) },
+		"is not signed": func(m *mirror.Mirror) { m.Publish("0.3.0", mirror.Key{}, file, data) },
+		"not signed by": func(m *mirror.Mirror) { m.Publish("0.3.0", forger, file, data) },
+		"older than release 0.3.0": func(m *mirror.Mirror) {
+			m.Publish("0.2.0", publisher, file, data)
+			must.NoError(t, os.Rename(filepath.Join(m.Dir, "v0.2.0"), filepath.Join(m.Dir, "v0.3.0")))
+		},
+		"not the one that the publisher has signed": func(m *mirror.Mirror) {
+			m.Publish("0.3.0", publisher, file, data)
+			sums := fmt.Appendf(nil, "%x  %s\n", sha256.Sum256(data), file)
+			must.NoError(t, os.WriteFile(filepath.Join(m.Dir, "v0.3.0", sumsFile), sums, 0o600))
+		},
+	} {
+		site := mirror.New(t)
+		publish(site)
+		r := &Release{Name: "0.3.0", URL: site.URL + "/v0.3.0", Key: publisher.Public, Progress: func(string) {}}
+		_, err := r.download(t.Context(), file, "arm64")
+		if (err == nil) != (failure == "") || !strings.Contains(fmt.Sprint(err), failure) {
+			t.Errorf("got %v, want the failure %q", err, failure)
+		}
 	}
 }

@@ -114,6 +114,7 @@ func Find(in Input) *Report {
 	s.checkMachines()
 	s.checkPatchRound()
 	s.checkPatchWindow()
+	s.checkRelease()
 	s.checkGrowth()
 	s.checkURLCertificates()
 	s.checkTokens()
