@@ -1,6 +1,6 @@
 services:
   wordpress:
-    image: wordpress:6
+    image: wordpress:7
     restart: always
     ports:
       - 8080:80

@@ -30,6 +30,7 @@ func TestFromEmptyMachinesToARebootAndAPowerLoss(t *testing.T) {
 	}
 
 	l.Deploy()
+	t.Logf("the first site runs %s after the machines were empty", time.Since(began).Round(time.Second))
 	l.Waypoint("machine", "check")
 
 	stop := l.Visit()

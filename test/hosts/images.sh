@@ -84,7 +84,7 @@ import_wordpress() {
 		fi
 		exec "$@"
 	EOS
-	import "$1" wordpress:6 'VOLUME /var/www/html' 'ENTRYPOINT ["docker-entrypoint.sh"]' "${config[@]}"
+	import "$1" wordpress:7 'VOLUME /var/www/html' 'ENTRYPOINT ["docker-entrypoint.sh"]' "${config[@]}"
 }
 
 # import_mariadb ROOT makes the image mariadb. Its server has MariaDB's defaults, so it writes with O_DIRECT.

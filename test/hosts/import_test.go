@@ -31,7 +31,7 @@ echo "DB_PASSWORD='pa\$s word'" >.env
 cat >docker-compose.yml <<'EOF'
 services:
   wordpress:
-    image: wordpress:6
+    image: wordpress:7
     restart: always
     ports: ["8080:80"]
     depends_on: [db]
@@ -61,7 +61,7 @@ networks:
 EOF
 docker network create dokploy-network
 FROM_SHELL=blogger docker compose --project-name wordpress up --detach
-docker tag busybox wordpress:6`
+docker tag busybox wordpress:7`
 
 // oldGitea is laid out as an application of Coolify, whose labels name a directory that is gone.
 const oldGitea = `mkdir -p /artifacts/x /data/coolify/applications && cd /artifacts/x
@@ -101,7 +101,7 @@ func TestRunningSitesMoveIn(t *testing.T) {
 func TestSitesMoveInFromContainerdsStore(t *testing.T) {
 	l := startWithOldHost(t)
 	old := l.Machine("d")
-	old.Run("docker save --output=/var/tmp/sites.tar wordpress:6 mariadb:10.11")
+	old.Run("docker save --output=/var/tmp/sites.tar wordpress:7 mariadb:10.11")
 	installNewDocker(t, old)
 	wantAll(t, old.Run("docker load --input=/var/tmp/sites.tar && docker info"), "io.containerd.snapshotter.v1")
 	moveSites(l)

@@ -22,7 +22,7 @@ const damageDone = "the rows and the files are deleted"
 
 // harmfulWordPress replaces the image in the Compose file. The version answers requests for a moment. SHORTINIT
 // keeps WordPress from starting its cron, whose DNS lookup can outlast the verification in an offline fork.
-const harmfulWordPress = `image: wordpress:6
+const harmfulWordPress = `image: wordpress:7
     command:
       - sh
       - -c
@@ -89,7 +89,7 @@ func deployVersionedWordPress(l *Lab) versionedSite {
 	good := func() map[string]string {
 		return edited(l, files, "compose.yaml", "environment:", "environment:\n      VERSION: v"+rand.Text())
 	}
-	harmful := edited(l, files, "compose.yaml", "image: wordpress:6", harmfulWordPress)
+	harmful := edited(l, files, "compose.yaml", "image: wordpress:7", harmfulWordPress)
 	return versionedSite{site: deployed, good: good, harmful: harmful, hasKeys: true}
 }
 

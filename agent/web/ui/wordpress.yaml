@@ -1,7 +1,7 @@
 # Waypoint generates the passwords, and gives WordPress a URL.
 services:
   wordpress:
-    image: wordpress:6
+    image: wordpress:7
     restart: always
     environment:
       SERVICE_URL_WORDPRESS_80:
