@@ -73,7 +73,7 @@ func startFleet(t *testing.T) *fleet {
 	f := &fleet{node: &node{Fixture: rpctest.New(t), t: t}, store: tables.New()}
 	rows := call.NewState(f.store, f.Fixture)
 	noUsage := func(context.Context, *usagepb.ListRequest) (*usagepb.ListResponse, error) { return nil, nil }
-	f.server = f.Serve(f,
+	f.server = f.Serve(f, noServers{},
 		auth.New(auth.Config{State: f.State()}),
 		deployment.New(deployment.Config{State: rows, Servers: f.Servers, URL: f.URL, Members: f.Members}),
 		rpcmachine.New(rpcmachine.Config{State: rows, Roster: f, Now: time.Now, Usage: noUsage}),
@@ -248,4 +248,23 @@ func TestASparklineShowsRequestsAndErrors(t *testing.T) {
 	if line := newSparkline(&usagepb.Traffic{Requests: []uint64{0, 0}}); line != nil {
 		t.Errorf("an app without requests has the chart %v", line)
 	}
+}
+
+// noServers lets the cluster's page show only its machines.
+type noServers struct {
+	clusterpb.UnimplementedClusterServer
+	runnerpb.UnimplementedRunnerServiceServer
+}
+
+func (s noServers) Register(r grpc.ServiceRegistrar) {
+	clusterpb.RegisterClusterServer(r, s)
+	runnerpb.RegisterRunnerServiceServer(r, s)
+}
+
+func (noServers) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
+	return &clusterpb.MembersResponse{}, nil
+}
+
+func (noServers) List(context.Context, *runnerpb.ListRequest) (*runnerpb.ListResponse, error) {
+	return &runnerpb.ListResponse{}, nil
 }

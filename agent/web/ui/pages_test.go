@@ -24,6 +24,7 @@ import (
 	"waypoint/rpc/config"
 	"waypoint/rpc/database"
 	"waypoint/rpc/deployment"
+	"waypoint/rpc/job"
 	"waypoint/rpc/project"
 	"waypoint/rpc/rpctest"
 	"waypoint/test/must"
@@ -42,6 +43,7 @@ func startNode(t *testing.T) *node {
 	server := f.Serve(
 		auth.New(auth.Config{State: f.State()}),
 		config.New(config.Config{State: f.State(), Sealer: f.Keyring}),
+		job.New(job.Config{State: f.State(), Sealer: f.Keyring, NodeID: f.NodeID}),
 		project.New(project.Config{State: f.State(), Sealer: f.Keyring}),
 		deployment.New(deployment.Config{State: f.State(), Servers: f.Servers, URL: f.URL}),
 		database.New(database.Config{State: f.State(), Now: time.Now}),
@@ -133,7 +135,7 @@ func TestValuesAreOnlyOnThePageOfTheirVariable(t *testing.T) {
 	admin := n.open(n.User)
 	admin.post("/p/shop/web/config/variable", url.Values{"name": {"PASSWORD"}, "for": {"project"}, "value": {"hunter2\r\nend"}, "version": {"0"}}, http.StatusSeeOther)
 	page := admin.get("/p/shop/web/config", http.StatusOK)
-	admin.has(page, true, "PASSWORD", "FROM_FILE", "from the project file", "Add variable")
+	admin.has(page, true, "PASSWORD", "FROM_FILE", "The project's files", "Add variable")
 	admin.has(page, false, "hunter")
 	path := "/p/shop/web/config/variable?for=project&name=PASSWORD"
 	admin.has(page, true, path)
@@ -163,7 +165,7 @@ func TestAConflictKeepsWhatWasEntered(t *testing.T) {
 	b.has(b.post(path+"?name=LIMIT&for=app", form, http.StatusConflict), true, "LIMIT was not deleted", "mine</textarea>")
 	form.Set("version", "2")
 	b.post(path, form, http.StatusSeeOther)
-	b.has(b.get("/p/shop/web/config", http.StatusOK), false, "LIMIT")
+	b.has(b.get("/p/shop/web/config", http.StatusOK), true, "No variables yet", "Deleted <code>LIMIT", "Changed <code>LIMIT")
 }
 
 func TestANewTokenIsShownOnce(t *testing.T) {

@@ -107,7 +107,7 @@ func TestARestoreStartsWhatWasShownOnce(t *testing.T) {
 	choose := shopRestore + "/choose?target=data:/a.jpg"
 	b.has(b.post(choose, url.Values{"subject": {""}, "at": {"3h ago"}}, http.StatusNotFound), true, "has no backup until", `value="3h ago"`)
 	question := b.send(choose, url.Values{"subject": {""}})
-	b.has(b.get(question, http.StatusOK), true, "data:/a.jpg comes back from backup "+shown.GetId(), "Restore it?")
+	b.has(b.get(question, http.StatusOK), true, "data:/a.jpg comes back from backup "+shortID(shown.GetId()), "Restore it?")
 	form := b.dialog(question, "")
 	n.keepFiles(id, time.Minute)
 
@@ -170,7 +170,7 @@ func TestADestroyedProjectComesBack(t *testing.T) {
 		Reason: backuppb.Reason_REASON_REMOVAL, Apps: []*checkpointpb.App{{Name: "web", Version: 3, HasRecipe: true}},
 	})
 	b := n.open(n.User)
-	question := b.link(b.link("/projects/blog/backups", "Backup before removal"), "Restore")
+	question := b.link(b.link("/projects/blog/backups", "Backup before the removal"), "Restore")
 	b.has(b.get(b.send(question, b.dialog(question, "")), http.StatusOK), true, "Restore blog", "Queued")
 }
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -40,7 +41,7 @@ func TestPagesOfFilesHaveEachNameOnceAsText(t *testing.T) {
 	templates, err := newPageTemplates()
 	must.NoError(t, err)
 	var html strings.Builder
-	must.NoError(t, templates.execute(&html, "files", "before", content{Page: second}))
+	must.NoError(t, templates.execute(&html, "files", "before", content{&view{now: time.Now()}, second}))
 	if strings.Contains(html.String(), "<b>") || !strings.Contains(html.String(), "&lt;b&gt;&amp;#500") {
 		t.Errorf("the page is\n%s", &html)
 	}
