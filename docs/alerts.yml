@@ -129,7 +129,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) has no writer.
+          summary: The volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}) has no primary machine.
           description: Its apps are down. "waypoint volume list" says why, and what to do.
 
       - alert: WaypointVolumeAlone
@@ -165,7 +165,7 @@ groups:
           severity: warning
         annotations:
           summary: A copy has taken over the volume {{ $labels.name }} ({{ $labels.project }}, {{ $labels.workspace }}).
-          description: Its former writer was lost. "waypoint machine list" shows that machine.
+          description: Its former primary machine was lost. "waypoint machine list" shows that machine.
 
       - alert: WaypointVolumeStoreFilling
         expr: max by (machine) (waypoint_volume_store_used_bytes / waypoint_volume_store_limit_bytes) > 0.85

@@ -18,7 +18,7 @@ import (
 	"waypoint/version"
 )
 
-// releases holds folders with the programs of the worked example in docs/operations/upgrade.md.
+// releases holds folders with the programs of invented releases, whose protocols differ.
 type releases struct {
 	server    string // waypoint 5.1.0
 	newServer string // waypoint 6.0.0
@@ -67,7 +67,7 @@ func rollingUpgrade(t *testing.T, r releases) {
 	staying := childStarts(t, ctx, c)
 	mustRun(t, c, ctx, "deploy", "-entrypoint="+filepath.Join(r.old, "waypoint-entrypoint"))
 	leftBehind := newInstances(t, ctx, c, staying)
-	checksAsDocumented(t, ctx, c, r.newServer)
+	checkRefuses(t, ctx, c, r.newServer)
 	startRunner(t, ctx, c)
 
 	logs, err := c.Follow(ctx)
@@ -100,20 +100,33 @@ func rollingUpgrade(t *testing.T, r releases) {
 // ages are the only part of the check's output that differs between runs.
 var ages = regexp.MustCompile(`\d+[smh] ago`)
 
-// checksAsDocumented compares the check before an upgrade with docs/operations/upgrade.md.
-func checksAsDocumented(t *testing.T, ctx context.Context, c *harness.Cluster, target string) {
+// checkRefuses runs the check before an upgrade that would leave an entrypoint behind.
+func checkRefuses(t *testing.T, ctx context.Context, c *harness.Cluster, target string) {
 	t.Helper()
 	out, err := c.Run(ctx, "operator", "upgrade", "check", "-target="+filepath.Join(target, "waypoint"))
 	var failed *harness.CommandError
 	if !errors.As(err, &failed) || failed.Code != 1 {
 		t.Errorf("the check of an upgrade that leaves an entrypoint behind: %v", err)
 	}
-	guide, err := os.ReadFile("../../docs/operations/upgrade.md")
-	must.NoError(t, err)
-	if !strings.Contains(ages.ReplaceAllString(string(guide), "ago"), ages.ReplaceAllString(out, "ago")) {
-		t.Errorf("docs/operations/upgrade.md does not show what the check prints:\n%s", out)
+	if strings.TrimSpace(ages.ReplaceAllString(out, "ago")) != strings.TrimSpace(refusedUpgrade) {
+		t.Errorf("the check prints:\n%s\nwant:%s", out, refusedUpgrade)
 	}
 }
+
+const refusedUpgrade = `
+Not safe yet: 2 entrypoints of hello/web v2 must be redeployed first.
+
+   COMPONENT     NAME          COUNT  RELEASE  SPEAKS          VERDICT
+!  entrypoint    hello/web v2  2      3.3.0    entrypoint 1-2  redeploy first
+   server        n1            1      5.1.0    node 1-2        upgrade
+   server        n2            1      5.1.0    node 1-2        upgrade
+   server        n3            1      5.1.0    node 1-2        upgrade
+   entrypoint    hello/web v1  2      4.1.0    entrypoint 1-3  redeploy after
+   command line  admin         1      5.3.2    api 4-5         upgrade after
+
+6.0.0 runs beside servers of 5.1, and opens the data of every release since 0.1.
+Command lines are recorded since: n1 ago, n2 ago, n3 ago.
+`
 
 // newInstances returns the attached instances that are not among the old ones.
 func newInstances(t *testing.T, ctx context.Context, c *harness.Cluster, old map[string]uint32) map[string]uint32 {
