@@ -30,7 +30,7 @@ func deployFlags(f *cli.Flags) func(*jobpb.Spec) error {
 	f.Bool(&volumesHere, "volumes-here",
 		"if the project's volumes are missing or on another machine, use the volumes on the deploying "+
 			"machine, or create empty ones")
-	f.Bool(&force, "force", "also deploy unchanged apps that have to stop before a new version can start")
+	f.Bool(&force, "force", "deploy even unchanged apps that are otherwise left alone, such as those that must stop first")
 	f.Bool(&skipStoreCheck, "skip-store-check",
 		"save new backup keys and settings without testing their bucket, for example if the runner cannot reach it")
 	switchDatabaseFlag(f, &switchDatabase)

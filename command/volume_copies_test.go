@@ -218,7 +218,7 @@ web/v12  2026-03-01 09:00:00 UTC  3h ago  S1
 		t.Errorf("an approved restore does not say what it drops: %q", said)
 	}
 	if code != cli.ExitFailure || !strings.Contains(said, "may not have the backup's files") {
-		t.Errorf("a restore that has lost its writer exits with %d, and says %q", code, said)
+		t.Errorf("a restore that has lost its primary machine exits with %d, and says %q", code, said)
 	}
 }
 

@@ -29,7 +29,8 @@ volume. They are up to date unless the list shows otherwise. BACKUP is the age o
 age of the last restore test. SIZE is the size of the volume's files. For a plain (not replicated) volume, it is their
 size in the newest backup. Volumes that need attention are marked with "!" and explained below the table.
 
-The list includes replicated volumes that remain from destroyed projects.`,
+The list includes replicated volumes that remain from destroyed projects. To list the files in a volume, use
+"waypoint volume ls VOLUME".`,
 		Examples: `waypoint volume list
 			waypoint volume list -workspace=staging -json`,
 		Flags: f,

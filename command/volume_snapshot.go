@@ -89,7 +89,7 @@ func printSnapshots(w io.Writer, v *copiespb.Volume, now time.Time) error {
 		return err
 	}
 	for _, e := range slices.Backward(v.GetEvictions()) {
-		line := output.Linef("The snapshot from before %s was deleted %s, because the store on %s was filling up.",
+		line := output.Linef("The snapshot from before %s was deleted %s, because the volume storage on %s was filling up.",
 			snapshotEvent(e.GetSnapshot()), output.Ago(now, e.GetEvictedAt()), e.GetMachine())
 		if err := line(w); err != nil {
 			return err
@@ -277,7 +277,7 @@ func (h *handovers) restore(ctx context.Context, names []string, before string, 
 	}
 	for i, v := range restored {
 		if v.GetHandover().GetSnapshotId() != requests[i].GetSnapshotId() {
-			return errs.New(errs.Conflict, "volume %s has changed its writer during the restore, so it may not have "+
+			return errs.New(errs.Conflict, "volume %s has changed its primary machine during the restore, so it may not have "+
 				"the backup's files: check them, and repeat the command if needed", v.GetName())
 		}
 	}

@@ -21,7 +21,7 @@ func TestSnapshotsShowTheirSizesAndEvictions(t *testing.T) {
 BEFORE   TAKEN                    AGE     ID  HOLDS  FREES
 restore  2026-03-01 11:00:00 UTC  1h ago  S4  -      -
 cron/v2  2026-03-01 10:00:00 UTC  2h ago  S3  9 MiB  2 MiB
-The snapshot from before web/v12 was deleted 1h ago, because the store on b was filling up.
+The snapshot from before web/v12 was deleted 1h ago, because the volume storage on b was filling up.
 `, "volume", "snapshots", "uploads")
 	if stdout, _ := w.Succeeds("volume", "list"); !strings.Contains(stdout, "deleted at 2026-03-01 11:00:00 UTC") {
 		t.Errorf("the list is\n%s", stdout)

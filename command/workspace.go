@@ -105,7 +105,7 @@ func workspaceDestroyCommand() *cli.Command {
 	f := cli.NewFlags()
 	var confirmed string
 	var force bool
-	f.Bool(&force, "force", "skip the machines that are not connected; the workspace's data on them is not deleted")
+	f.Bool(&force, "force", "continue even if machines are not connected; the workspace's data on them is not deleted")
 	f.String(&confirmed, "confirm", "", complete.PredictNothing,
 		"confirm with the workspace's `name` instead of at the prompt; required without a terminal")
 	opts := newWorkspaceJobFlags(f)

@@ -110,7 +110,7 @@ func reasonOf(job *jobpb.Job) (_ backuppb.Reason, target string) {
 func addCheckpointSnapshot(o *op, c *checkpointpb.Checkpoint, volume *checkpointpb.Volume, round *copiespb.Round) error {
 	v := proto.CloneOf(o.CopiesNamed(c.GetProject(), c.GetWorkspace(), volume.GetName()))
 	if v.GetId() != volume.GetId() || (round != nil && round.GetGeneration() != v.GetGeneration()) {
-		return errs.New(errs.Conflict, "volume %s has changed its writer during the %s: try again",
+		return errs.New(errs.Conflict, "volume %s has changed its primary machine during the %s: try again",
 			volume.GetName(), o.Reworded("checkpoint", "backup"))
 	}
 	snapshot := &copiespb.Snapshot{Id: volume.GetSnapshotId(), Round: round, OfCheckpoint: c.GetKept() != nil}

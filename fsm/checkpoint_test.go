@@ -26,7 +26,7 @@ func TestAJobHasOneCheckpointWhichEndsWithIt(t *testing.T) {
 	token := commandpb.JobTokenID("fork", 1)
 	m.ok(m.as(token, m.checkpointBy("fork", "first", 1)))
 	m.ok(m.as(token, m.checkpointBy("fork", "second", 1)))
-	m.refused(errs.Conflict, m.as(token, m.checkpointBy("fork", "of another writer", 2)))
+	m.refused(errs.Conflict, m.as(token, m.checkpointBy("fork", "of another primary machine", 2)))
 	all, snapshots := m.store.Read().Checkpoints("", ""), m.copies("data").GetSnapshots()
 	if len(all) != 1 || len(snapshots) != 1 || snapshots[0].GetId() != "second" || snapshots[0].GetRound().GetSequence() != 7 {
 		t.Fatalf("the checkpoints are %v, and the snapshots %v", all, snapshots)

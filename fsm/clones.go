@@ -59,7 +59,7 @@ func stageSnapshot(o *op, v *copiespb.Volume, asked *copiespb.Snapshot) (*comman
 	isOrigin := func(s *copiespb.Snapshot) bool { return s.GetRound().Compare(origin) == 0 }
 	switch {
 	case asked.GetClone().GetSealed() || v.GetPhase() == copiespb.Volume_PHASE_HANDOVER:
-		return nil, errs.New(errs.Conflict, "volume %s has changed its writer meanwhile: try again", v.GetName())
+		return nil, errs.New(errs.Conflict, "volume %s has changed its primary machine meanwhile: try again", v.GetName())
 	case origin != nil && !slices.ContainsFunc(v.GetSnapshots(), isOrigin):
 		return nil, errs.New(errs.NotFound, "the machines have just given up those files of volume %s: try again", v.GetName())
 	}

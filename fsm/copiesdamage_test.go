@@ -18,7 +18,7 @@ func TestADamagedWriterMovesOnlyToASoundCopy(t *testing.T) {
 	m.holds("data", "c", &copiespb.Holding{Integrity: unreadable("three")})
 	m.holds("data", "a", &copiespb.Holding{Writing: true, Integrity: unreadable("one")})
 	troubles := m.store.Read().CopiesTroubles(m.copies("data"), time.Time{})
-	const want = `its writer a cannot read "one", and the copy on b cannot read "two"`
+	const want = `its primary machine a cannot read "one", and the copy on b cannot read "two"`
 	if m.copies("data").GetGeneration() != 1 || len(troubles) != 1 || !strings.HasPrefix(troubles[0].Text, want) {
 		t.Fatalf("the volume is %v, with the troubles %v", m.copies("data"), troubles)
 	}

@@ -148,7 +148,7 @@ func createCopies(o *op, c *commandpb.CopiesProvide, options *copiespb.Options) 
 	}
 	if source := c.GetRequest().GetFillSource(); source != "" {
 		if v.GetWriter() == "" {
-			return nil, errs.New(errs.Invalid, "a volume that is filled needs the machine of its source as its writer")
+			return nil, errs.New(errs.Invalid, "a volume that is filled needs the machine of its source as its primary machine")
 		}
 		v.Fill = &copiespb.Fill{Source: source, Pass: 1}
 	}

@@ -14,7 +14,7 @@ func TestAHungWriterIsLeftOnlyIfThatLosesNothing(t *testing.T) {
 	m.holds("data", "b", &copiespb.Holding{Hung: true})
 	m.holds("data", "a", &copiespb.Holding{Writing: true, Hung: true})
 	m.copiesAre("data", "1 ACTIVE a[b c] []")
-	m.problemHas("the store of its writer a hangs")
+	m.problemHas("the volume storage of its primary machine a hangs")
 	m.confirmers("data", "c")
 	m.hasRound("data", 7, "c")
 	m.copiesAre("data", "2 OPENING c[] [a]")

@@ -145,7 +145,7 @@ func checkCommit(o *op, u *updatepb.Update) error {
 	for _, v := range o.CopiesOfWorkspace(u.GetProject(), u.GetWorkspace()) {
 		hasMoved := v.GetGeneration() != u.GetGenerations()[v.GetId()]
 		if hasRebooted(v.GetWriter()) || (hasMoved && hasRebooted(v.GetHandover().GetFrom())) {
-			return errs.New(errs.Conflict, "the writer of volume %s has rebooted, and may lack the last writes: try again",
+			return errs.New(errs.Conflict, "the primary machine of volume %s has rebooted, and may lack the last writes: try again",
 				v.GetName())
 		}
 	}
@@ -160,7 +160,7 @@ func checkWritesKept(o *op, u *updatepb.Update) error {
 		returnsData := u.HasFailed() || o.caller.job.GetSpec().RollsBackData()
 		onPurpose := returnsData && v.GetHandover().GetReason() == copiespb.Handover_REASON_RESTORE
 		if (hasDropped && !onPurpose) || v.GetPhase() == copiespb.Volume_PHASE_HANDOVER {
-			return errs.New(errs.Conflict, "volume %s has changed its writer, and may lack the last writes: try again",
+			return errs.New(errs.Conflict, "volume %s has changed its primary machine, and may lack the last writes: try again",
 				v.GetName())
 		}
 	}

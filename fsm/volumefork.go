@@ -105,7 +105,7 @@ func checkNotRestoredMeanwhile(o *op, spec *jobpb.Spec, volume string) error {
 func forkCopies(o *op, spec *jobpb.Spec, source *copiespb.Volume, c *commandpb.VolumeFork) (*commandpb.Result, error) {
 	name := c.GetRequest().GetName()
 	if !o.IsInUse(source) {
-		return nil, errs.New(errs.Conflict, `volume %s of workspace %s has no writer now: see "waypoint volume list"`,
+		return nil, errs.New(errs.Conflict, `volume %s of workspace %s has no primary machine now: see "waypoint volume list"`,
 			name, spec.GetFork().GetFrom())
 	}
 	origin := &copiespb.Origin{Id: source.GetId(), Generation: source.GetGeneration()}

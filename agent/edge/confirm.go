@@ -26,9 +26,9 @@ const (
 
 var (
 	errWritesLost = errors.New("the volume may lack what was written before its last handover")
-	errRebooted   = errors.New("the writer has rebooted, which drops what it had not synced")
+	errRebooted   = errors.New("the primary machine has rebooted, which drops what it had not synced")
 	errCopying    = errors.New("a large round is still being copied")
-	errNoWriter   = errors.New("the volume has no writer")
+	errNoWriter   = errors.New("the volume has no primary machine")
 	errDeposed    = errors.New("the instance that has answered is on a deposed machine")
 )
 

@@ -20,7 +20,7 @@ func (v *Volume) NeedsRebuild(machine string) bool {
 // Describe names the files: `cannot read "a", "b" and 3 more`, or `differs from the writer in "a"`.
 func (d *Damage) Describe() string {
 	if d.GetDiffers() {
-		return "differs from the writer in " + d.DescribeFiles()
+		return "differs from the primary machine in " + d.DescribeFiles()
 	}
 	return "cannot read " + d.DescribeFiles()
 }

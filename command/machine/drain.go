@@ -16,7 +16,7 @@ import (
 // drainPhaseLimit is how long a command waits for a machine to be drained, or to be back, unless -timeout is given.
 const drainPhaseLimit = 10 * time.Minute
 
-const forceUsage = "go on although something stops, and wait at most 2 minutes for what should take over"
+const forceUsage = "continue even if an app, a database or the quorum then stops, and wait at most 2 minutes for its failover"
 
 // DrainCommand returns the command "machine drain".
 func DrainCommand() *cli.Command {

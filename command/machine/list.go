@@ -145,7 +145,7 @@ func workloadLines(status *machinepb.Status) (lines []string) {
 		if w.GetKind() == "app" {
 			details = append(details, fmt.Sprint(w.GetInstances()))
 		} else if w.GetRole() != "" {
-			details = append(details, w.GetRole())
+			details = append(details, w.RoleText())
 		}
 		text := output.AppPath(w.GetApp())
 		if len(details) > 0 {

@@ -20,7 +20,7 @@ commands printed at the end.`
 func RemoveCommand(runJob JobRunner) *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "continue even if data or the quorum will be lost, or something will stop")
+	f.Bool(&force, "force", "continue even if data or the quorum will be lost, or an app or a database will stop")
 	sshOptions := SSHFlags(f)
 	r := lifecycleFlags(f, runJob)
 	return &cli.Command{

@@ -123,7 +123,7 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint, onClones bool) string {
 		case facts.GetDiskFreeBytes() < disk:
 			return lacks(disk, "free disk space")
 		case storeSpace(facts).Free < handover.Bounded(store):
-			return lacks(store, "room in the store of volumes")
+			return lacks(store, "room in the volume storage")
 		}
 	}
 	return ""

@@ -17,7 +17,7 @@ func damagedHolders(v *copiespb.Volume) []Trouble {
 		switch {
 		case d == nil || h.GetLeaving():
 		case name == v.GetWriter():
-			parts = slices.Insert(parts, 0, "its writer "+name+" "+d.Describe())
+			parts = slices.Insert(parts, 0, "its primary machine "+name+" "+d.Describe())
 		default:
 			parts = append(parts, "the copy on "+name+" "+d.Describe()+problemOf(v, name))
 		}
@@ -38,7 +38,7 @@ func rebuiltCopies(v *copiespb.Volume) (troubles []Trouble) {
 		name := h.GetMachine()
 		integrity := h.GetHolding().GetIntegrity()
 		if path := integrity.GetDifferingPath(); path != "" {
-			text := fmt.Sprintf("the copy on %s differed from the writer, first in %q, and keeps what it had in %s",
+			text := fmt.Sprintf("the copy on %s differed from the primary machine, first in %q, and keeps what it had in %s",
 				name, integrity.GetDifferingFile(), path)
 			troubles = append(troubles, Trouble{TroubleRebuilt, text,
 				`check which is right, then remove that directory with "btrfs subvolume delete"`, nil})

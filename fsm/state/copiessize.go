@@ -25,7 +25,7 @@ func (tx *Tx) shortOfRoom(v *copiespb.Volume, now time.Time) []Trouble {
 	limit := "its size of " + amount.Bytes(size)
 	remedy := `raise the volume's "size" and run "waypoint up"`
 	if shortage.GetOfStore() {
-		limit = "the reserve that the store on " + v.GetWriter() + " keeps for other volumes"
+		limit = "the reserve that the volume storage on " + v.GetWriter() + " keeps for other volumes"
 		remedy = "make room on the disk of " + v.GetWriter() + `; the volume's "size" sets a limit of its own`
 	}
 	apps := tx.describeUsers(v)

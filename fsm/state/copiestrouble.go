@@ -65,7 +65,7 @@ func (tx *Tx) CopiesTroubles(v *copiespb.Volume, now time.Time) (troubles []Trou
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
 		if problem := StoreProblem(tx.Machine(name).GetFacts().GetStore()); problem != "" {
-			troubles = append(troubles, Trouble{TroubleStore, "the store on " + name + " " + problem, StoreRemedy, nil})
+			troubles = append(troubles, Trouble{TroubleStore, "the volume storage on " + name + " " + problem, StoreRemedy, nil})
 		}
 	}
 	return append(troubles, asides(v, now)...)
@@ -98,15 +98,15 @@ func (tx *Tx) stopped(v *copiespb.Volume, world handover.World) []Trouble {
 		trouble.Text = "its handover cannot finish, because " + awaitedText(v, world)
 		trouble.Next = "bring the machines with its copies back, or " + force
 	case world.IsStranded(v):
-		trouble.Text = "its writer " + writer + " does not answer"
+		trouble.Text = "its primary machine " + writer + " does not answer"
 		trouble.Next = "bring " + writer + " back, or " + force
 		if v.Holder(writer) == nil {
-			trouble.Text = "its writer " + writer + " was removed"
+			trouble.Text = "its primary machine " + writer + " was removed"
 			trouble.Next = force
 		} else if v.Hangs(writer) {
-			trouble.Text = "the store of its writer " + writer + " hangs"
+			trouble.Text = "the volume storage of its primary machine " + writer + " hangs"
 		} else if !world.Down(v, writer) {
-			trouble.Text = fmt.Sprintf("its writer %s cannot write%s", writer, problemOf(v, writer))
+			trouble.Text = fmt.Sprintf("its primary machine %s cannot write%s", writer, problemOf(v, writer))
 		}
 		if len(v.GetHolders()) == 1 && v.Holder(writer) != nil {
 			trouble.Text += ", and no other machine keeps it"
@@ -202,7 +202,7 @@ func lagging(v *copiespb.Volume, world handover.World) (troubles []Trouble) {
 		troubles = append([]Trouble{alone}, troubles...)
 	}
 	if problem := handover.Current(v, writer).GetProblem(); problem != "" {
-		troubles = append(troubles, Trouble{TroubleBehind, "its writer " + writer + " has a problem (" + problem + ")",
+		troubles = append(troubles, Trouble{TroubleBehind, "its primary machine " + writer + " has a problem (" + problem + ")",
 			`see "journalctl -u waypoint-machine" there`, []string{writer}})
 	}
 	return troubles

@@ -128,7 +128,7 @@ func (tx *Tx) BackupObstacle(v *deploymentpb.Volume, b *volumepb.Backups) string
 	case v.Missing(): // Backups of an empty volume in its place would push out the good backups.
 		return missingText(tx, v, b)
 	case v.GetHasCopies() && !tx.IsInUse(tx.CopiesOf(v)):
-		return "scheduled backups wait until the volume has a writer again"
+		return "scheduled backups wait until the volume has a primary machine again"
 	case !hasAgent && !v.GetHasCopies() && b.GetStatus().GetBackedUpAt() != nil:
 		return Advising(tx, "volume", fmt.Sprintf("scheduled backups cannot run: no runner is connected on %s. "+
 			"If that machine is lost, move the volume with \"waypoint restore -host=HOST %s\"; "+

@@ -106,7 +106,7 @@ func (v *Volume) appendRecord(member *roundlog.Member, record roundlog.Record, s
 	record.Deleted = b.unlogged
 	entry, err := member.Append(record, stream)
 	if err != nil {
-		store.log.warning.Do(func() { store.cfg.Logger.Warn("rounds are slow, because the store's log fails", "error", err) })
+		store.log.warning.Do(func() { store.cfg.Logger.Warn("rounds are slow, because the volume storage's log fails", "error", err) })
 		b.strayUpTo = store.log.Sequence()
 		return errNotForLog
 	}

@@ -90,10 +90,10 @@ func (s *Store) supervise(ctx context.Context, work func() error) error {
 			}
 			waiting.observe(s.watchdog.completed())
 		}
-		s.cfg.Logger.Error("the store hangs", "dir", s.cfg.Dir)
+		s.cfg.Logger.Error("the volume storage hangs", "dir", s.cfg.Dir)
 		s.cfg.OnHang(true)
 		<-ctx.Done()
-		s.cfg.Logger.Info("the store answers again", "dir", s.cfg.Dir)
+		s.cfg.Logger.Info("the volume storage answers again", "dir", s.cfg.Dir)
 		s.cfg.OnHang(false)
 	})
 	return work()

@@ -75,7 +75,7 @@ func TestAStoreWhoseDiskIsBusyDoesNotHang(t *testing.T) {
 		})
 		// On an overloaded machine, the disk can really stand still.
 		if isHung.Load() && longest < limit/2 {
-			t.Error("the store hangs although its disk completes writes")
+			t.Error("the volume storage hangs although its disk completes writes")
 		}
 		return nil
 	}))

@@ -70,7 +70,7 @@ func checkOperatorsDir(cfg Config) error {
 	}
 	const wanted = unix.ST_NOATIME | unix.ST_NODEV
 	if stat.Flags&wanted != wanted {
-		cfg.Logger.Warn("mount the store with noatime,nodev,compress-force=zstd:1, or else reading files causes rounds",
+		cfg.Logger.Warn("mount the volume storage with noatime,nodev,compress-force=zstd:1, or else reading files causes rounds",
 			"dir", cfg.Dir)
 	}
 	return nil

@@ -36,7 +36,7 @@ func flushOnCommit(cfg Config) error {
 	if err := unix.FsconfigReconfigure(fd); err != nil {
 		return os.NewSyscallError("fsconfig", err)
 	}
-	cfg.Logger.Info("added a mount option to the store's file system", "option", flushOption, "mount", top)
+	cfg.Logger.Info("added a mount option to the volume storage's file system", "option", flushOption, "mount", top)
 	return nil
 }
 

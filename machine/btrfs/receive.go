@@ -231,5 +231,5 @@ func (in *reception) checkRoom() error {
 	if hasRoom() || (syncAll(store.top) == nil && hasRoom()) {
 		return nil
 	}
-	return errs.New(errs.Exhausted, "the store in %s is full, apart from its reserve: make room on its disk", store.cfg.Dir)
+	return errs.New(errs.Exhausted, "the volume storage in %s is full, apart from its reserve: make room on its disk", store.cfg.Dir)
 }

@@ -80,7 +80,7 @@ func TestTornBlocksReachEachCopy(t *testing.T) {
 	for _, to := range []*btrfs.Volume{v.copy, late} {
 		must.NoError(t, to.Receive(t.Context(), v.last, bytes.NewReader(v.stream(first))))
 		if got, err := os.ReadFile(to.SnapshotPath(v.last) + "/disk"); !bytes.Equal(got, data) {
-			t.Fatalf("the copy has other bytes than the writer's disk: %v", err)
+			t.Fatalf("the copy has other bytes than the primary machine's disk: %v", err)
 		}
 	}
 	if file := v.store.Usage().TornFile; !strings.HasSuffix(file, "/disk") {
@@ -103,7 +103,7 @@ func TestARoundWithoutAnOutlineHasTornBlocksAtItsSecondAttempt(t *testing.T) {
 	}
 	must.NoError(t, v.copy.Receive(t.Context(), v.last, bytes.NewReader(v.stream(parent))))
 	if got, err := os.ReadFile(v.copy.SnapshotPath(v.last) + "/disk"); !bytes.Equal(got, data) {
-		t.Fatalf("the copy has other bytes than the writer's disk: %v", err)
+		t.Fatalf("the copy has other bytes than the primary machine's disk: %v", err)
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *Store) Errors() (uint64, error) { return countErrors(s.top) }
 // operator's file system. The error is errs.Exhausted if a scrub could make the writes of apps fail.
 func (s *Store) Scrub(ctx context.Context, from Position) (next Position, isDamaged bool, err error) {
 	if usage := s.Usage(); usage.IsTight() && usage.Limit < usage.Used+scrubRoom {
-		return from, false, errs.New(errs.Exhausted, "the store in %s is too full: make room on its disk", s.cfg.Dir)
+		return from, false, errs.New(errs.Exhausted, "the volume storage in %s is too full: make room on its disk", s.cfg.Dir)
 	}
 	chunk, exists, err := findChunk(s.top, from)
 	if err != nil {

@@ -92,7 +92,7 @@ func (s *Store) keepShrinking(ctx context.Context) error {
 			continue // Usage reports a store that cannot be measured.
 		}
 		if err := s.shrink(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("the store cannot give room back to its disk", "error", err)
+			s.cfg.Logger.Warn("the volume storage cannot give room back to its disk", "error", err)
 		}
 	}
 	return ctx.Err()

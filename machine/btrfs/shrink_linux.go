@@ -97,7 +97,7 @@ func (s *Store) cutEnd(ctx context.Context) (hasMore bool, err error) {
 	if err := s.image.truncate(s.top, size); err != nil {
 		return false, err
 	}
-	s.cfg.Logger.Info("the store has given room back to its disk", "size", amount.Bytes(size))
+	s.cfg.Logger.Info("the volume storage has given room back to its disk", "size", amount.Bytes(size))
 	return true, nil
 }
 

@@ -59,7 +59,7 @@ func (u Usage) CacheExcess() uint64 {
 func (s *Store) Usage() Usage {
 	inner, err := diskspace.Measure(s.cfg.Dir)
 	if err != nil {
-		return Usage{Problem: fmt.Sprintf("the store in %s cannot be measured: %v", s.cfg.Dir, err)}
+		return Usage{Problem: fmt.Sprintf("the volume storage in %s cannot be measured: %v", s.cfg.Dir, err)}
 	}
 	usage := Usage{Used: inner.Size - inner.Free, Limit: inner.Size, TornFile: s.torn.newestPath()}
 	disk := s.cfg.Dir
@@ -75,15 +75,15 @@ func (s *Store) Usage() Usage {
 	s.mu.Unlock()
 	switch {
 	case isReadOnly(s.top):
-		usage.Problem = fmt.Sprintf(`the store in %s has become read-only: look for the cause with "journalctl -k", `+
+		usage.Problem = fmt.Sprintf(`the volume storage in %s has become read-only: look for the cause with "journalctl -k", `+
 			"and then reboot the machine", s.cfg.Dir)
 	case growError != nil:
-		usage.Problem = "the store cannot grow: " + growError.Error()
+		usage.Problem = "the volume storage cannot grow: " + growError.Error()
 	case usage.IsTight():
-		usage.Problem = fmt.Sprintf("the store is over %d%% full, and writes to its volumes fail when it is full: "+
+		usage.Problem = fmt.Sprintf("the volume storage is over %d%% full, and writes to its volumes fail when it is full: "+
 			"delete files, or make room on the disk of %s", warnPercent, disk)
 	case s.flushError != nil:
-		usage.Problem = fmt.Sprintf("the store in %s cannot get the mount option flushoncommit (%v), so a takeover "+
+		usage.Problem = fmt.Sprintf("the volume storage in %s cannot get the mount option flushoncommit (%v), so a takeover "+
 			"can empty files: mount it with that option, and restart waypoint-machine", s.cfg.Dir, s.flushError)
 	}
 	return usage
@@ -113,7 +113,7 @@ func (s *Store) withRoom(change func() error) error {
 		return err
 	}
 	if rescueError := s.image.rescue(s.top); rescueError != nil {
-		return fmt.Errorf("%w, and the store cannot grow: %w", err, rescueError)
+		return fmt.Errorf("%w, and the volume storage cannot grow: %w", err, rescueError)
 	}
 	return change()
 }
@@ -122,7 +122,7 @@ func (s *Store) withRoom(change func() error) error {
 func (s *Store) makeRoomForMetadata() {
 	path := filepath.Join(s.cfg.volumes(), unfinishedName())
 	if err := errors.Join(s.create(path), s.remove(path)); err != nil {
-		s.cfg.Logger.Warn("the store has no room for metadata", "error", err)
+		s.cfg.Logger.Warn("the volume storage has no room for metadata", "error", err)
 	}
 }
 

@@ -137,7 +137,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	s.workingCopies.byID = map[string]*workingCopy{}
 	s.watchdog.alarm = make(chan struct{}, 1)
 	if err := s.supervise(ctx, func() error { return s.open(ctx) }); err != nil {
-		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", cfg.Dir, err), s.Close())
+		return nil, errors.Join(fmt.Errorf("open the volume storage in %s: %w", cfg.Dir, err), s.Close())
 	}
 	return s, nil
 }

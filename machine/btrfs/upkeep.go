@@ -88,7 +88,7 @@ func (s *Store) grow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.growError == nil {
-		s.cfg.Logger.Warn("the store cannot grow", "error", err)
+		s.cfg.Logger.Warn("the volume storage cannot grow", "error", err)
 	}
 	s.growError = err
 }

@@ -217,7 +217,7 @@ func fillUntilFull(ctx context.Context, w *writer, v *copiespb.Volume) error {
 	return err
 }
 
-var errFillIsTooLarge = errors.New(`the files do not fit: raise the volume's "size", or make room on the writer's disk`)
+var errFillIsTooLarge = errors.New(`the files do not fit: raise the volume's "size", or make room on the primary machine's disk`)
 
 // refresh takes a round now and then, and when the volume has shrunk. Without a copy nothing else may take one, and
 // the last round keeps the files that were deleted since.

@@ -16,7 +16,7 @@ import (
 // cloneGeneration is that of the round of a clone.
 const cloneGeneration = 0
 
-var errCloneIsTooLarge = errors.New("the store has no room for the files that differ from the present ones")
+var errCloneIsTooLarge = errors.New("the volume storage has no room for the files that differ from the present ones")
 
 // cloneKeeper makes, seals and removes the clones of a writer.
 type cloneKeeper struct {

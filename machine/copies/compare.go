@@ -144,7 +144,7 @@ func (r *receiver) compare(common round, stream linkpb.LinkService_CompareServer
 	}
 	found := &damage{Differs: true}
 	found.add(file)
-	r.logger.Error("this machine's copy differs from the writer's files", "file", file, "kept", r.files.KeptPath())
+	r.logger.Error("this machine's copy differs from the primary machine's files", "file", file, "kept", r.files.KeptPath())
 	r.service.health.changeVolume(r.id, func(h *volumeHealth) {
 		h.Damage = found
 		h.DifferingPath = r.files.KeptPath()

@@ -148,7 +148,7 @@ func (r *receiver) receive(ctx context.Context, first *linkpb.Piece, stream link
 	return r.store(ctx, first, stream, func(in io.Reader) error {
 		// The store itself refuses only large rounds, and many small ones would fill it too.
 		if !r.role.isHandover && refusesRounds(&r.taken, r.volume().Bytes(), r.service.room.get().Room) {
-			return errs.New(errs.Exhausted, "the store is full, apart from its reserve: make room on its disk")
+			return errs.New(errs.Exhausted, "the volume storage is full, apart from its reserve: make room on its disk")
 		}
 		return r.service.batches.hold(ctx, header.GetBatch(), in, func(ctx context.Context, in io.Reader) error {
 			// The next writer needs the files of a handover at once, and a damaged copy may be unable to apply a round.
@@ -224,7 +224,7 @@ func (r *receiver) store(
 // handOver sends the round of a handover, and the volume's snapshots, to the other holders. It returns when ctx ends.
 func (h *holder) handOver(ctx context.Context, files *btrfs.Volume, v *copiespb.Volume, r role, stored rounds) error {
 	if !stored.has(r.handed) {
-		return errors.New("this machine lacks the round that the next writer should get")
+		return errors.New("this machine lacks the round that the next primary machine should get")
 	}
 	// The handover ends with the arrival of its own round, so that goes last.
 	wanted := append(namedRounds(v).shared(stored).without(rounds{r.handed}), r.handed)

@@ -286,7 +286,7 @@ func (e *evictor) request(ctx context.Context, h *holder, ids []string) {
 		if isKept {
 			e.refusedAt[id] = time.Now()
 		} else {
-			h.logger.Warn("a snapshot was deleted, because the store is filling up", "snapshot", id)
+			h.logger.Warn("a snapshot was deleted, because the volume storage is filling up", "snapshot", id)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 const measureTimeout = time.Second
 
 func (s *Service) errHung() error {
-	return fmt.Errorf(`the store in %s hangs: look for the cause with "journalctl -k", and then reboot the machine`,
+	return fmt.Errorf(`the volume storage in %s hangs: look for the cause with "journalctl -k", and then reboot the machine`,
 		s.cfg.Store.Dir)
 }
 
@@ -33,7 +33,7 @@ func (s *Service) Facts() *copiespb.StoreFacts {
 			defer s.measuring.Unlock()
 			s.facts.set(s.measureStore())
 		}
-		task.Start(measure, func(err error) { s.cfg.Logger.Error("failed to measure the store", "error", err) })
+		task.Start(measure, func(err error) { s.cfg.Logger.Error("failed to measure the volume storage", "error", err) })
 		select {
 		case <-done:
 		case <-time.After(measureTimeout):
@@ -71,7 +71,7 @@ func (h hangHandler) stepDownWhileHung(ctx context.Context) error {
 	for h.service.isHung.await(ctx, func(isHung *bool) bool { return *isHung }) {
 		v := h.volume()
 		if slices.Contains(v.GetDeposed(), h.service.cluster.get().self) {
-			h.warn(ctx, "failed to give up the volume of a store that hangs", h.stopAppsWhileHung(ctx, v))
+			h.warn(ctx, "failed to give up the volume of volume storage that hangs", h.stopAppsWhileHung(ctx, v))
 		}
 		h.awaitNews(ctx, v, lateLimit)
 		if ctx.Err() != nil {

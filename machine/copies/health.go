@@ -115,7 +115,7 @@ func loadHealth(path string, logger hclog.Logger) *healthFile {
 	if err == nil {
 		f.set(loaded)
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("failed to read the results of the store's checks; starting over", "file", path, "error", err)
+		logger.Warn("failed to read the results of the volume storage's checks; starting over", "file", path, "error", err)
 	}
 	return f
 }
@@ -134,7 +134,7 @@ func (f *healthFile) change(change func(*health)) {
 		err = atomicfile.Write(f.path, data, 0o600)
 	}
 	if err != nil {
-		f.logger.Warn("failed to save the results of the store's checks", "file", f.path, "error", err)
+		f.logger.Warn("failed to save the results of the volume storage's checks", "file", f.path, "error", err)
 	}
 	f.set(next)
 }

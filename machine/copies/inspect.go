@@ -60,7 +60,7 @@ func (c checker) keepCounting(ctx context.Context) error {
 	for ctx.Err() == nil {
 		pause := min(c.interval, countInterval+btrfs.UntilNextLook())
 		if err := c.count(); err != nil {
-			c.warn(ctx, "failed to read the error counters of the store", err)
+			c.warn(ctx, "failed to read the error counters of the volume storage", err)
 			pause = warnInterval
 		}
 		for id, v := range c.health.get().Volumes {
@@ -103,7 +103,7 @@ func (c checker) keepScrubbing(ctx context.Context) error {
 		began := time.Now()
 		next, isDamaged, err := c.store.Scrub(ctx, c.health.get().Scrubbed)
 		if err != nil {
-			c.warn(ctx, "failed to scrub the store; retrying", err)
+			c.warn(ctx, "failed to scrub the volume storage; retrying", err)
 			pause = min(c.interval, checkRetryPause)
 			continue
 		}

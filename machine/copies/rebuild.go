@@ -77,7 +77,7 @@ func (r *receiver) rebuild(ctx context.Context, first *linkpb.Piece, stream link
 		// Without this check, each attempt would take the room that the apps of this machine have left.
 		usage := r.service.own.get().store.Usage()
 		if size := r.volume().Bytes(); usage.Used+min(size, usage.Used) > usage.Limit {
-			return errs.New(errs.Exhausted, "a rebuild needs room for %s more in the store", amount.Bytes(size))
+			return errs.New(errs.Exhausted, "a rebuild needs room for %s more in the volume storage", amount.Bytes(size))
 		}
 		if err := r.files.Replace(ctx, arriving.name(), in); err != nil {
 			return err

@@ -218,7 +218,7 @@ func (s *Service) runStore(ctx context.Context) error {
 		if task.Sleep(ctx, lateLimit) != nil {
 			break
 		}
-		s.cfg.Logger.Error("failed to look after the store of volumes; retrying", "error", err)
+		s.cfg.Logger.Error("failed to look after the volume storage; retrying", "error", err)
 	}
 	return ctx.Err()
 }
@@ -231,7 +231,7 @@ func (s *Service) openStore(ctx context.Context) (*btrfs.Store, error) {
 	}
 	store, err := btrfs.Open(ctx, s.cfg.Store)
 	if err != nil {
-		err = fmt.Errorf("open the store of volumes: %w", err)
+		err = fmt.Errorf("open the volume storage: %w", err)
 		s.own.update(func(o *own) { o.storeError = err })
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 			plain = append(plain, volume.GetName())
 		case !a.tx.IsInUse(v):
 			volume.Id = "" // It gets no snapshot.
-			volume.Failure = fmt.Sprintf(`volume %s of workspace %s has no writer now: see "waypoint volume list"`,
+			volume.Failure = fmt.Sprintf(`volume %s of workspace %s has no primary machine now: see "waypoint volume list"`,
 				v.GetName(), v.GetWorkspace())
 		default:
 			a.volumes = append(a.volumes, v)

@@ -139,7 +139,7 @@ func (s *Service) awaitSnapshot(ctx context.Context, volume *checkpointpb.Volume
 		}
 		if snapshot == nil || changes.Wait(ctx) != nil {
 			return errs.New(errs.Conflict,
-				`the writer of volume %s has not saved its files: see "waypoint volume list"`, volume.GetName())
+				`the primary machine of volume %s has not saved its files: see "waypoint volume list"`, volume.GetName())
 		}
 	}
 	return nil

@@ -224,7 +224,7 @@ func TestOnlyABackupGoesOnWithoutABrokenVolume(t *testing.T) {
 	_, err := take(&jobpb.Spec{
 		Operation: jobpb.Operation_OPERATION_WORKSPACE_FORK, Project: "shop", Workspace: "try", Fork: &jobpb.ForkWork{From: "default"},
 	})
-	rpctest.WantError(t, err, errs.Conflict, "has no writer")
+	rpctest.WantError(t, err, errs.Conflict, "has no primary machine")
 
 	answer, err := take(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_WORKSPACE_BACKUP, Project: "shop", Workspace: "default"})
 	must.NoError(t, err)

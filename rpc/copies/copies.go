@@ -55,7 +55,7 @@ func notFound(id string) error {
 // GetHeld returns a volume that the caller's own machine holds.
 func (s *Service) GetHeld(ctx context.Context, req *copiespb.GetRequest) (*copiespb.VolumeResponse, error) {
 	if call.From(ctx).Stale {
-		return nil, errs.New(errs.Invalid, "a writer confirms writes by this answer, so it must not be stale")
+		return nil, errs.New(errs.Invalid, "a primary machine confirms writes by this answer, so it must not be stale")
 	}
 	tx, err := s.cfg.State.Read(ctx)
 	if err != nil {
@@ -188,7 +188,7 @@ func (s *Service) Remove(ctx context.Context, req *copiespb.RemoveRequest) (*cop
 func (s *Service) Provide(ctx context.Context, req *copiespb.ProvideRequest) (*copiespb.VolumeResponse, error) {
 	err := cmp.Or(
 		names.Text("the name of the volume", req.GetName()),
-		names.Text("the name of the writer", req.GetWriter()),
+		names.Text("the name of the primary machine", req.GetWriter()),
 		names.Text("the name of the plain volume", req.GetFillSource()),
 	)
 	if err != nil {

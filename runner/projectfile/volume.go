@@ -33,7 +33,7 @@ type volumeHeader struct {
 // deploy stage. A volume needs no block. See [volumes with copies](../guides/volumes.md).
 type volumeBlock struct {
 	// Copies is the number of machines that keep the volume, from 1 to 5. With 1, a new volume is a plain Docker
-	// volume, and a volume that has copies keeps only that of its writer. With more, an existing plain volume is
+	// volume, and a volume that has copies keeps only that of its primary machine. With more, an existing plain volume is
 	// converted. By default, the cluster's setting applies, and a plain volume stays plain.
 	Copies      *int      `hcl:"copies,optional"`
 	CopiesRange hcl.Range `hcl:"copies,attr_value_range"`

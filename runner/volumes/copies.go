@@ -384,7 +384,7 @@ func (c *Copies) takeSnapshot(
 		at := slices.IndexFunc(v.GetSnapshots(), isOwn)
 		switch {
 		case at < 0:
-			return "", errs.New(errs.Conflict, "volume %s has changed its writer while its files were being saved: try again",
+			return "", errs.New(errs.Conflict, "volume %s has changed its primary machine while its files were being saved: try again",
 				v.GetName())
 		case v.GetSnapshots()[at].GetRound() == nil:
 			return v.GetWriter() + " to save the present files", nil

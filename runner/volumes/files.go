@@ -139,7 +139,7 @@ func (j *openJob) awaitServable(ctx context.Context) (*copiespb.Volume, error) {
 }
 
 func errMoved(v *copiespb.Volume) error {
-	return errs.New(errs.Unavailable, "volume %s has changed its writer", v.GetName())
+	return errs.New(errs.Unavailable, "volume %s has changed its primary machine", v.GetName())
 }
 
 // Upload is the swap that replaces the files of a job's volume by those of a user.

@@ -204,7 +204,7 @@ func (p *placement) record(ctx context.Context, waiting []string) (string, error
 		}
 	}
 	if len(places) == 0 {
-		return "no volume has a writer now", nil
+		return "no volume has a primary machine now", nil
 	}
 	message := strings.Join(places, ", ")
 	if len(waiting) > 0 {

@@ -170,7 +170,7 @@ func (r Rollback) attempt(ctx context.Context) error {
 		}
 		answer, err := c.API.Restore(ctx, request)
 		if errs.Is(err, errs.Conflict) {
-			return "a writer that answers", nil
+			return "a primary machine that answers", nil
 		}
 		generation = answer.GetVolume().GetGeneration()
 		return "", err
@@ -190,7 +190,7 @@ func (r Rollback) attempt(ctx context.Context) error {
 		return err
 	}
 	if v.GetGeneration() != generation || v.GetHandover().GetSnapshotId() != r.SnapshotID {
-		return errs.New(errs.Conflict, "volume %s has changed its writer during the restore: try again", name)
+		return errs.New(errs.Conflict, "volume %s has changed its primary machine during the restore: try again", name)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func (j *openJob) checkWriter(v *copiespb.Volume) error {
 		return nil
 	}
 	return errs.New(errs.Conflict, `volume %s is written on %s, not on %s: `+
-		`run the job there, or choose another writer with "waypoint volume move"`,
+		`run the job there, or choose another primary machine with "waypoint volume move"`,
 		v.GetName(), v.GetWriter(), j.volume.Host)
 }
 

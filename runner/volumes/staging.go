@@ -147,11 +147,11 @@ func (s *staging) check(v *copiespb.Volume) error {
 	isNew := s.id == copiespb.FillID
 	switch {
 	case v.GetRemoved() || v.GetGeneration() != s.volume.GetGeneration() || (!isNew && v.Snapshot(s.id) == nil):
-		return errs.New(errs.Conflict, "volume %s has changed its writer, or was removed: try again", v.GetName())
+		return errs.New(errs.Conflict, "volume %s has changed its primary machine, or was removed: try again", v.GetName())
 	case holding.GetBroken():
 		return errs.New(errs.Conflict, "%s cannot write to volume %s: %s", v.GetWriter(), v.GetName(), holding.GetProblem())
 	case isNew && v.Shortage().IsFull() && v.Shortage().GetOfStore():
-		return errs.New(errs.Exhausted, "the files do not fit into the store on %s: %s", v.GetWriter(), remedy)
+		return errs.New(errs.Exhausted, "the files do not fit into the volume storage on %s: %s", v.GetWriter(), remedy)
 	case v.CloneReport(s.id).GetProblem() != "":
 		return errs.New(errs.Exhausted, "on %s, %s: %s", v.GetWriter(), v.CloneReport(s.id).GetProblem(), remedy)
 	}

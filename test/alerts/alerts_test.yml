@@ -50,7 +50,7 @@ tests:
       - {expr: 'count by (alertname, name) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [
           {labels: '{alertname="WaypointBackupLate", name="uploads"}', value: 1}, {labels: '{alertname="WaypointRestoreTestLate", name="cache"}', value: 1}]}
 
-  - name: one volume is taken over, another has no writer, and a store fills
+  - name: one volume is taken over, another has no primary machine, and a store fills
     interval: 30s
     input_series:
       - {series: 'waypoint_volume_stopped{instance="n1", project="shop", workspace="default", name="uploads"}', values: 0x3 1 0x60}

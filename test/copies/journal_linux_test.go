@@ -60,7 +60,7 @@ func (f *follower) follow() (int, error) {
 func (f *follower) wants(names ...string) (size int) {
 	f.t.Helper()
 	var err error
-	wait.For(f.t, patience, "a writer that answers", func() bool {
+	wait.For(f.t, patience, "a primary machine that answers", func() bool {
 		size, err = f.follow()
 		return !errs.Is(err, errs.Unavailable)
 	})

@@ -99,6 +99,11 @@ func machineExamples() map[problems.Kind]example {
 			node.JoinedAt = in(-2 * day)
 			put(w, node)
 		}},
+		problems.ReleaseAvailable: {"server/release/", "Waypoint 99.0.0 is available", func(w *world) {
+			settings := proto.CloneOf(w.Store.Read().MachineSettings())
+			settings.ReleaseCheck = &machinepb.ReleaseCheck{Release: "99.0.0", Url: "https://example.com/v99", InstallerSha256: "ab"}
+			put(w, settings)
+		}},
 		problems.SystemOutdated: {"server/system/b/", "past its end of life", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.System = "Debian GNU/Linux -3" }) // The test's clock is in 2000.
 		}},
@@ -114,7 +119,7 @@ func machineExamples() map[problems.Kind]example {
 		problems.NetworkImpaired: {"server/network/b/", "its firewall must allow", func(w *world) {
 			w.machine("a", func(m *machinepb.Machine) { m.Facts.BlockedNodes = []string{"b"} })
 		}},
-		problems.StoreUnhealthy: {"disk/store/b/", "the store on b is nearly full", func(w *world) { w.fillStore("b") }},
+		problems.StoreUnhealthy: {"disk/store/b/", "the volume storage on b is nearly full", func(w *world) { w.fillStore("b") }},
 		problems.RunnerLost:     {"runner/b/", "The runner on b is lost", func(w *world) { w.cutRunner("b") }},
 		problems.ServerLost:     {"server/id-b/", "Server b is lost", func(w *world) { w.servers[1].Gossip = "dead" }},
 		problems.ServerDrained: {"server/id-b/drained/", "Server b is drained", func(w *world) {
@@ -290,7 +295,7 @@ func dataExamples() map[problems.Kind]example {
 		problems.VolumeMissing: {"volume/missing/shop/default/data/", "waypoint up -volumes-here", func(w *world) {
 			w.project(func(p *projectpb.Project) { p.Volumes[0].MissingSince = in(0) })
 		}},
-		problems.VolumeStopped: {"volume/stopped/data/", "has no writer", func(w *world) {
+		problems.VolumeStopped: {"volume/stopped/data/", "has no primary machine", func(w *world) {
 			w.machine("a", func(m *machinepb.Machine) { m.DownSince, m.Lost = in(-time.Minute), true })
 			w.volume("data", func(v *copiespb.Volume) { v.Confirmers = nil })
 		}},

@@ -58,11 +58,11 @@ func takeCheckpointOnce(a *attempt, skipsBroken bool) *checkpointpb.Checkpoint {
 		isBroken := r == nil || !a.tx.IsInUse(v)
 		if isBroken && skipsBroken {
 			saved.Id = ""
-			saved.Failure = "it has no writer"
+			saved.Failure = "it has no primary machine"
 			continue
 		}
 		if isBroken {
-			check(errs.New(errs.Conflict, "volume %s has no writer now", v.GetName()))
+			check(errs.New(errs.Conflict, "volume %s has no primary machine now", v.GetName()))
 		}
 		record.Rounds[v.GetId()] = r.takeRound(a.world)
 		now.data[v.GetName()] = r.files

@@ -61,7 +61,7 @@ func takeSnapshot(a *attempt, id string, snapshot *copiespb.Snapshot) *copiespb.
 }
 
 func errChangedWriter(v *copiespb.Volume) error {
-	return errs.New(errs.Conflict, "volume %s has changed its writer", v.GetName())
+	return errs.New(errs.Conflict, "volume %s has changed its primary machine", v.GetName())
 }
 
 func confirmFiles(a *attempt, id string) *copiespb.Volume {
@@ -202,7 +202,7 @@ func returnVolume(a *attempt, v *copiespb.Volume, snapshotID string) {
 }
 
 func returnVolumeOnce(a *attempt, id, snapshotID string) {
-	v := awaitVolume(a, id, "a writer that answers", func(v *copiespb.Volume) bool { return a.tx.IsInUse(v) })
+	v := awaitVolume(a, id, "a primary machine that answers", func(v *copiespb.Volume) bool { return a.tx.IsInUse(v) })
 	a.call(&commandpb.CopiesRestore{SnapshotId: ids.New(), Request: &copiespb.RestoreRequest{
 		Project: project, Workspace: v.GetWorkspace(), Name: v.GetName(), SnapshotId: snapshotID,
 	}})

@@ -22,7 +22,7 @@ import (
 const roundLimit = time.Minute
 
 // errRoundIsGone means that a writer lacks the round to which an entry would be the difference.
-var errRoundIsGone = errors.New("the writer of a volume no longer has the files of the last point")
+var errRoundIsGone = errors.New("the primary machine of a volume no longer has the files of the last point")
 
 // rounds are the calls in which the writers send the streams of one entry.
 type rounds struct {
@@ -47,7 +47,7 @@ func openRounds(ctx context.Context, t *Task, tx *state.Tx, volumes []*copiespb.
 	r := &rounds{calls: map[string]*call{}, byWriter: map[string]*call{}}
 	for i, v := range volumes {
 		if !tx.IsInUse(v) {
-			return nil, fmt.Errorf("volume %s has no writer", v.GetName())
+			return nil, fmt.Errorf("volume %s has no primary machine", v.GetName())
 		}
 		c := r.byWriter[v.GetWriter()]
 		if c == nil {

@@ -37,9 +37,9 @@ func (c Config) copies() []family {
 		}, "machine")
 	}
 	return []family{
-		each("waypoint_volume_stopped", "1 if a volume with copies has no writer that can write.",
+		each("waypoint_volume_stopped", "1 if a volume with copies has no primary machine that can write.",
 			has(state.TroubleStopped)),
-		each("waypoint_volume_alone", "1 if the writer of a volume confirms writes without a copy.",
+		each("waypoint_volume_alone", "1 if the primary machine of a volume confirms writes without a copy.",
 			has(state.TroubleAlone)),
 		each("waypoint_volume_behind", "1 if a copy of a volume is behind or does not answer.",
 			has(state.TroubleBehind)),

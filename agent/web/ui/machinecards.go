@@ -179,15 +179,12 @@ func newWorkloadRow(w *machinepb.Workload, isUp bool) workloadRow {
 		Kind:   w.GetKind(),
 		Name:   appName(w.GetApp()),
 		Path:   partPath(w.GetKind(), w.GetApp()),
-		Role:   w.GetRole(),
+		Role:   w.RoleText(),
 		Writes: isUp && takesWrites(w),
 		IfOff:  outcomeState(w),
 	}
 	if w.GetKind() == "app" {
 		row.Role = amount.Count(w.GetInstances(), "instance")
-	}
-	if w.GetRole() == "writer" {
-		row.Role = "primary"
 	}
 	return row
 }

@@ -68,7 +68,7 @@ func (w World) Move(group []*copiespb.Volume, to string) error {
 	for _, v := range group {
 		switch {
 		case w.Down(v, v.GetWriter()) || Broken(v):
-			return errs.New(errs.Conflict, "the writer %s of volume %s is down or broken, so it cannot hand it over: "+
+			return errs.New(errs.Conflict, "the primary machine %s of volume %s is down or broken, so it cannot hand it over: "+
 				"\"waypoint volume list\" says whether a copy takes over by itself; "+
 				"if none does, add -accept-loss", v.GetWriter(), v.GetName())
 		case v.GetPhase() != active:
@@ -136,7 +136,7 @@ func (w World) checkHeir(group []*copiespb.Volume, to string) error {
 // empty, it chooses the next writer. It changes the volumes.
 func (w World) Force(group []*copiespb.Volume, to string) error {
 	if !slices.ContainsFunc(group, w.IsStranded) {
-		return errs.New(errs.Conflict, "the writer %s of volume %s answers, so nothing has to be lost: "+
+		return errs.New(errs.Conflict, "the primary machine %s of volume %s answers, so nothing has to be lost: "+
 			"leave out -accept-loss", group[0].GetWriter(), group[0].GetName())
 	}
 	if err := w.checkPlacement(group, to); err != nil {
@@ -197,7 +197,7 @@ func (w World) Restore(v *copiespb.Volume, snapshotID, presentID string) error {
 		return errs.New(errs.NotFound, "volume %s has no snapshot %s: see \"waypoint volume list\"",
 			v.GetName(), snapshotID)
 	case v.GetPhase() != active || v.GetFill() != nil || w.IsStranded(v):
-		return errs.New(errs.Conflict, "volume %s cannot be restored until its writer has it in use: "+
+		return errs.New(errs.Conflict, "volume %s cannot be restored until its primary machine has it in use: "+
 			"see \"waypoint volume list\"", v.GetName())
 	}
 	w.begin(v, forRestore, v.GetWriter())

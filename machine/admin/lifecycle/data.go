@@ -94,7 +94,7 @@ func (d departure) planVolumes(s *Summary) []Move {
 		move := Move{Volume: record, To: d.to, Beside: d.cluster.copiesBeside(record)}
 		target := d.to
 		if move.Beside != "" {
-			target = "the new writer of its app's other volumes"
+			target = "the new primary machine of its app's other volumes"
 		}
 		switch {
 		case d.to != "" && hasFiles && record.GetBackups().On():

@@ -59,7 +59,7 @@ func (s *Session) targetOf(ctx context.Context, move lifecycle.Move) (string, er
 		case err != nil:
 			return err.Error()
 		case v.GetPhase() == copiespb.Volume_PHASE_HANDOVER || v.Holder(v.GetWriter()) == nil:
-			return fmt.Sprintf(`volume %s/%s has no new writer: see "waypoint volume list"`, v.GetProject(), v.GetName())
+			return fmt.Sprintf(`volume %s/%s has no new primary machine: see "waypoint volume list"`, v.GetProject(), v.GetName())
 		default:
 			target = v.GetWriter()
 		}

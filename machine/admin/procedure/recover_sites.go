@@ -80,7 +80,7 @@ func (r *siteRecovery) awaitWriters(ctx context.Context) error {
 		for _, v := range reply.GetVolumes() {
 			lacksWriter := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER || v.Holder(v.GetWriter()) == nil
 			if lacksWriter && !v.GetRemoved() && !lifecycle.IsStranded(v) {
-				return fmt.Sprintf(`volume %s/%s has no new writer: see "waypoint volume list"`, v.GetProject(), v.GetName())
+				return fmt.Sprintf(`volume %s/%s has no new primary machine: see "waypoint volume list"`, v.GetProject(), v.GetName())
 			}
 		}
 		return ""

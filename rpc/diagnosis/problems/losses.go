@@ -87,7 +87,7 @@ func (s *scan) checkEvictions() {
 			Kind:    BackupsDeleted,
 			Subject: inProject("project", lost.workspace),
 			Title:   "Older backups of " + AppName(lost.workspace) + " were deleted on the machines",
-			Detail: fmt.Sprintf("the store on %s was filling up at %s; the newest deleted backup of %s was from %s",
+			Detail: fmt.Sprintf("the volume storage on %s was filling up at %s; the newest deleted backup of %s was from %s",
 				distinct(lost.machines), timeText(lost.last), distinct(lost.volumes), timeText(lost.newest)),
 			Impact: "The backups in a bucket are not affected.",
 			Remedy: fmt.Sprintf("make room on that machine; %q shows what is left", commandLine("backup list", lost.workspace)),

@@ -171,7 +171,7 @@ func (s *scan) checkStore(m *inventory.Machine) {
 		Kind:    StoreUnhealthy,
 		Subject: named("machine", m.Name),
 		Title:   what + " needs attention",
-		Detail:  "the store on " + m.Name + " " + problem,
+		Detail:  "the volume storage on " + m.Name + " " + problem,
 		Impact:  "When volume storage is full, its apps cannot write and its copies fall behind.",
 		Remedy:  state.StoreRemedy,
 		advice: advise(inspect).withNote("If it is full, free some disk space, or remove volumes.").

@@ -148,7 +148,7 @@ type copiesKind struct {
 // copiesKinds lacks state.TroubleStore, which checkStore tells once for all volumes.
 func copiesKinds() []copiesKind {
 	return []copiesKind{
-		{state.TroubleStopped, VolumeStopped, outage, Grace, " has no writer", " has a writer again",
+		{state.TroubleStopped, VolumeStopped, outage, Grace, " has no primary machine", " has a primary machine again",
 			"Its apps are down."},
 		{state.TroubleFull, VolumeFull, outage, 0, " is full", " has room again",
 			"Its apps cannot save data."},
@@ -288,7 +288,7 @@ func (s *scan) checkTakeover(v *copiespb.Volume, ref *apppb.Ref) {
 			Kind:    VolumeTakenOver,
 			Subject: inProject("volume", ref),
 			Title:   volumeName(ref) + " was taken over by " + v.GetWriter(),
-			Detail:  "its writer " + h.GetFrom() + " was lost or could not write",
+			Detail:  "its primary machine " + h.GetFrom() + " was lost or could not write",
 			Impact:  "Its apps run there now, with every write that was confirmed.",
 			Remedy:  commandLine("volume list", workspaceOf(ref)),
 			advice:  advise(inspect),

@@ -330,6 +330,6 @@ func checkWriterNode(node *swarm.Node) error {
 		return nil
 	}
 	return errs.New(errs.Conflict, `%s writes to the app's volumes, and %s: `+
-		`try again when "waypoint volume list" shows another writer, or choose one with "waypoint volume move"`,
+		`try again when "waypoint volume list" shows another primary machine, or choose one with "waypoint volume move"`,
 		node.Description.Hostname, state)
 }
