@@ -75,8 +75,8 @@ func (s shop) loseAnUpload(b *browser) {
 	}
 	b.Open("/data/shop/volume/uploads/find?path=/colors")
 	b.Fill("file", "/colors/never")
-	b.Press("Continue")
-	b.Shows("has no /colors/never")
+	b.Click("Continue")
+	b.Poll(`document.body.innerText.includes("has no /colors/never")`)
 	b.Open("/data/shop/volume/uploads/find?path=/colors")
 	b.Picture("restore-deleted")
 	b.Press("/colors/amber")
