@@ -215,7 +215,7 @@ func (r *trial) fillStore(m *Machine) {
 	leaveNoRoom(m, "/filler")
 	r.Until(time.Minute, func() error {
 		printed, _ := r.Laptop("waypoint", "status", "-project=notes").CombinedOutput() // It fails for this problem.
-		if !strings.Contains(string(printed), "the store on "+m.Name) {
+		if !strings.Contains(string(printed), "the volume storage on "+m.Name) {
 			return fmt.Errorf("the status does not mention the full store:\n%s", printed)
 		}
 		return nil
