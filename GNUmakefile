@@ -94,6 +94,8 @@ rest := As root, "make ci" runs the rest: the skipped tests, the linters, and th
 table_packages := $(addprefix waypoint/,test/imports test/released rpc/policy test/harms version)
 # The race detector makes these nine times as slow. Their tests start no goroutine, as test/imports checks.
 sequential_packages := $(addprefix waypoint/,fsm fsm/state/handover test/sim)
+# These bound time and allocations. The race detector multiplies both, because it also makes a sync.Pool drop items.
+measuring_packages := waypoint/test/parsers
 # Go's test cache sees the files that a test opens, but not what the programs read that a test builds or starts.
 starts_programs := 'harness\.(Main|Build)|Command(Context)?\(.*"(go"|\.\./|(\./)?testdata/)'
 uncacheable_packages = $(shell grep -rlE --include='*.go' --exclude-dir=bin $(starts_programs) * | sed -E 's|(.*)/.*|waypoint/\1|')
@@ -104,7 +106,7 @@ cached_packages = $(if $(FRESH)$(filter-out skip,$(NEEDS)),,$(filter-out $(uncac
 test_group = $(if $(strip $(2)),$(1) -json -parallel=8 $(2) || true;)
 test_groups = $(call test_group,$(1) -count=1,$(filter-out $(call cached_packages,$(2)),$(2))) \
 	$(call test_group,$(1),$(call cached_packages,$(2)))
-race_packages = $(if $(RACE),$(filter-out $(sequential_packages),$(1)))
+race_packages = $(if $(RACE),$(filter-out $(sequential_packages) $(measuring_packages),$(1)))
 # run_tests tests the packages $(1), and gives testsum the flags $(2).
 run_tests = { $(call test_groups,$(go_test_race) -p=4,$(call race_packages,$(1))) \
 	$(call test_groups,GOGC=400 $(go_test) -p=5,$(filter-out $(call race_packages,$(1)),$(1))) } | bin/tools/testsum $(2) $(1)

@@ -168,4 +168,5 @@ func checkBounds(t *testing.T, parse func() error) {
 			panic(fmt.Sprintf("%s has allocated %d MiB in %s", t.Name(), allocated>>20, took))
 		}
 	}
+	t.Logf("allocated %d MiB in %s", (now.TotalAlloc-before.TotalAlloc)>>20, time.Since(started))
 }
