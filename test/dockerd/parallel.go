@@ -52,5 +52,12 @@ func MainParallel(m *testing.M, run func() int) int {
 		})
 	}
 	running.Wait()
+
+	// Without a closing line, "go test -json" takes the result of the package for that of a parallel test that ends last.
+	if result == 0 {
+		fmt.Println("PASS")
+	} else {
+		fmt.Println("FAIL")
+	}
 	return result
 }
