@@ -37,11 +37,13 @@ func findFileDialog(v *view) (*dialog, error) {
 	if v.Method == http.MethodGet {
 		offerDeleted(v, d)
 	}
+
 	d.run = func() (string, error) {
 		file = path.Join("/", file)
 		if file == "/" {
 			return "", errs.New(errs.Invalid, "enter the path of the file or directory")
 		}
+
 		query := url.Values{"workspace": {ref.GetWorkspace()}, "target": {ref.GetApp() + ":" + file}}
 		plan, err := planRestore(v, query)
 		if err != nil {
