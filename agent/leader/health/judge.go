@@ -236,7 +236,9 @@ func (w World) isMissedBySwarm(m Machine) bool {
 		return strings.EqualFold(host, m.name()) || strings.EqualFold(short, m.name())
 	}
 	return slices.ContainsFunc(w.Machines, func(other Machine) bool {
-		return slices.ContainsFunc(other.Observation.GetSwarmMisses(), isItsHost)
+		// A leader of the swarm that is cut off misses all others, and Docker is slow to say that it no longer leads.
+		isCutOff := other.Row.GetImpairment().GetIsolates()
+		return !isCutOff && slices.ContainsFunc(other.Observation.GetSwarmMisses(), isItsHost)
 	})
 }
 

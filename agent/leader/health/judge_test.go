@@ -209,6 +209,12 @@ func TestFaultsOfAMachineItself(t *testing.T) {
 		{"the swarm misses it", func(s *scene) {
 			s.Machines[2].Observation.SwarmMisses = []string{"B.example.com"}
 		}, []string{"b:CAUSE_SWARM"}},
+		{"the swarm's leader was cut off a moment ago, and still misses the others", func(s *scene) {
+			s.Machines[1].Observation.LeadsSwarm = true
+			s.Machines[1].Row.Impairment = &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_LINK, Isolates: true}
+			s.Machines[1].Calm = time.Second
+			s.Machines[1].Observation.SwarmMisses = []string{"a", "c"}
+		}, []string{"b:CAUSE_LINK"}},
 	})
 }
 
