@@ -45,6 +45,15 @@ func serviceIsStopped(l *Lab) {
 	})
 	o.follow(t, "The machine service is stopped", nil)
 	o.write("after-stop")
+
+	// With automatic drains, a machine that still counts as impaired would lose the volume that the next step needs on it.
+	l.Until(recovery, func() error {
+		list, err := Output(l.Laptop("waypoint", "machine", "list"))
+		if strings.Contains(list, "impaired") {
+			return fmt.Errorf("a machine is still impaired:\n%s", list)
+		}
+		return err
+	})
 }
 
 func storeIsFull(l *Lab) {
