@@ -131,10 +131,10 @@ func newInbox(l *Lab) *inbox {
 	return in
 }
 
-// await waits for one message that has all texts.
+// await waits for one message that has all texts. After its first few messages, a target gets only one in five minutes.
 func (in *inbox) await(l *Lab, texts ...string) {
 	l.t.Helper()
-	l.Until(2*time.Minute, func() error {
+	l.Until(7*time.Minute, func() error {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		for _, message := range in.messages {
