@@ -236,9 +236,10 @@ func (w World) isMissedBySwarm(m Machine) bool {
 		return strings.EqualFold(host, m.name()) || strings.EqualFold(short, m.name())
 	}
 	return slices.ContainsFunc(w.Machines, func(other Machine) bool {
-		// A leader of the swarm that is cut off misses all others, and Docker is slow to say that it no longer leads.
+		// A leader of the swarm that is cut off misses all others, and still says so for a while when it is back.
 		isCutOff := other.Row.GetImpairment().GetIsolates()
-		return !isCutOff && slices.ContainsFunc(other.Observation.GetSwarmMisses(), isItsHost)
+		isJustBack := w.Now.Sub(other.Row.GetRecoveredAt().AsTime()) < returnTime
+		return !isCutOff && !isJustBack && slices.ContainsFunc(other.Observation.GetSwarmMisses(), isItsHost)
 	})
 }
 

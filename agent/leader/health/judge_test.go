@@ -215,6 +215,10 @@ func TestFaultsOfAMachineItself(t *testing.T) {
 			s.Machines[1].Calm = time.Second
 			s.Machines[1].Observation.SwarmMisses = []string{"a", "c"}
 		}, []string{"b:CAUSE_LINK"}},
+		{"the swarm's leader is just back, and still misses the others", func(s *scene) {
+			s.Machines[1].Row.RecoveredAt = timestamppb.New(s.Now.Add(-time.Second))
+			s.Machines[1].Observation.SwarmMisses = []string{"a", "c"}
+		}, nil},
 	})
 }
 
