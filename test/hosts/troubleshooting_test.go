@@ -20,6 +20,8 @@ import (
 func TestTroubleshootingOfCopies(t *testing.T) {
 	l := Start(t, Ready)
 	l.Init()
+	// An automatic drain would move the volume before the symptoms appear.
+	l.Waypoint("machine", "settings", "-automatic-drains=false")
 	deployShopOfThePage(l)
 	_ = subtest(l, "service", serviceIsStopped) &&
 		subtest(l, "store", storeIsFull) &&
@@ -35,9 +37,6 @@ func deployShopOfThePage(l *Lab) {
 func serviceIsStopped(l *Lab) {
 	t, o := l.t, newOutage(l)
 	o.write("before-stop")
-	// The page is for a cluster in which no other machine takes over.
-	l.Waypoint("machine", "settings", "-automatic-drains=false")
-	defer l.Waypoint("machine", "settings", "-automatic-drains")
 	o.writer.Run("systemctl stop waypoint-machine")
 	o.follow(t, "The outcome of a request is unknown", nil)
 	l.Until(2*time.Minute, func() error {
@@ -45,15 +44,6 @@ func serviceIsStopped(l *Lab) {
 	})
 	o.follow(t, "The machine service is stopped", nil)
 	o.write("after-stop")
-
-	// With automatic drains, a machine that still counts as impaired would lose the volume that the next step needs on it.
-	l.Until(recovery, func() error {
-		list, err := Output(l.Laptop("waypoint", "machine", "list"))
-		if strings.Contains(list, "impaired") {
-			return fmt.Errorf("a machine is still impaired:\n%s", list)
-		}
-		return err
-	})
 }
 
 func storeIsFull(l *Lab) {
