@@ -169,6 +169,11 @@ func attentionLines(now time.Time, status *machinepb.Status) (lines []string) {
 	for _, problem := range status.GetProblems() {
 		lines = append(lines, "! "+problem)
 	}
+	if impairment := machine.GetImpairment(); impairment != nil {
+		cause := strings.ReplaceAll(output.Enum(impairment.GetCause(), "CAUSE_"), "_", " ")
+		lines = append(lines, fmt.Sprintf(`! impaired for %s (%s): "waypoint status" says what to do`,
+			amount.Span(now.Sub(impairment.GetSince().AsTime())), cause))
+	}
 	if drain := machine.GetDrain(); drain != nil {
 		text := fmt.Sprintf("! %s for %s (%s)", output.Enum(drain.GetPhase(), "PHASE_"),
 			amount.Span(now.Sub(drain.GetPhaseAt().AsTime())), output.Enum(drain.GetReason(), "REASON_"))

@@ -46,20 +46,27 @@ func TestListShowsEachMachineWithWhatRunsThere(t *testing.T) {
 		Roles:    []string{"worker"},
 		Releases: map[string]string{"runner": "0.2.0"},
 		Problems: []string{"its runner is not connected\x1b[2J"},
+	}, {
+		Machine: &machinepb.Machine{Name: "d", Impairment: &machinepb.Impairment{
+			Cause: machinepb.Impairment_CAUSE_DOCKER_HANGS, Since: clitest.Ago(2 * time.Minute),
+		}},
+		Registered: true,
 	}}})
 	w.Prints(`
-NAME  ADDRESS        STATE    ROLES           RELEASE      CPUS  FREE MEMORY  FREE DISK
-a     203.0.113.101  up       leader,manager  0.3.0        2     1.5/4 GiB    61/80 GiB
+NAME  ADDRESS        STATE     ROLES           RELEASE      CPUS  FREE MEMORY  FREE DISK
+a     203.0.113.101  up        leader,manager  0.3.0        2     1.5/4 GiB    61/80 GiB
     apps: shop/web (2), shop/web (in staging, 1)
     databases: shop/db (primary)
     volumes: shop/uploads
     ! reboot required: run "waypoint machine reboot a"
-b     203.0.113.102  drained  server,manager  0.3.0,0.3.1  -     -            -
+b     203.0.113.102  drained   server,manager  0.3.0,0.3.1  -     -            -
     ! drained for 1h (manual): "waypoint machine resume b" gives it its work back
     ! releases differ: runner 0.3.0, server 0.3.1
-c     -              down     worker          0.2.0        -     -            -
+c     -              down      worker          0.2.0        -     -            -
     ! its runner is not connected\x1b[2J
     set up by hand: "waypoint machine init" can adopt it
+d     -              impaired  -               -            -     -            -
+    ! impaired for 2m (docker hangs): "waypoint status" says what to do
 `, "machine", "list")
 }
 
