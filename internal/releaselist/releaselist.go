@@ -52,6 +52,11 @@ type Entry struct {
 // List has the entries in the order of their lines.
 type List []Entry
 
+// RefusalError is about a file that has arrived, but that the publisher does not vouch for.
+type RefusalError string
+
+func (e RefusalError) Error() string { return string(e) }
+
 // Parse reads a list. The key is the public key of the publisher in base64, as in the second field of a .pub file. If it is
 // empty, the list needs no signature.
 func Parse(text []byte, key string) (List, error) {
@@ -59,10 +64,10 @@ func Parse(text []byte, key string) (List, error) {
 	switch {
 	case key == "":
 	case !isSigned:
-		return nil, errors.New("the list of releases is not signed")
+		return nil, RefusalError("the list of releases is not signed")
 	default:
 		if err := verify(body, text[len(body):], key); err != nil {
-			return nil, fmt.Errorf("the list of releases was not signed by the publisher of this program: %w", err)
+			return nil, RefusalError("the list of releases was not signed by the publisher of this program: " + err.Error())
 		}
 	}
 
@@ -99,7 +104,7 @@ func (l List) Find(name string) (Entry, error) {
 			return e, nil
 		}
 	}
-	return Entry{}, fmt.Errorf("the list of releases is older than release %s", name)
+	return Entry{}, RefusalError("the list of releases is older than release " + name)
 }
 
 // Next returns the release to which another one should be upgraded, and false if there is none. That is the newest one of

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -45,14 +46,14 @@ func (r *Release) download(ctx context.Context, file, arch string) (*Set, error)
 	}
 	wanted := sumOf(string(sums), file)
 	if wanted == "" {
-		return nil, fmt.Errorf("%s does not list it", sumsFile)
+		return nil, releaselist.RefusalError(sumsFile + " does not list it")
 	}
 	data, err := r.get(ctx, file)
 	if err != nil {
 		return nil, err
 	}
 	if fmt.Sprintf("%x", sha256.Sum256(data)) != wanted {
-		return nil, fmt.Errorf("its checksum is not the one in %s, so it is damaged or was changed", sumsFile)
+		return nil, releaselist.RefusalError("its checksum is not the one in " + sumsFile + ", so it is damaged or was changed")
 	}
 	if strings.HasSuffix(file, ".deb") {
 		return &Set{Package: newFile("waypoint.deb", data)}, nil
@@ -82,9 +83,18 @@ func (r *Release) checkSigned(ctx context.Context, sums []byte) error {
 		return err
 	}
 	if fmt.Sprintf("%x", sha256.Sum256(sums)) != entry.Sums {
-		return fmt.Errorf("%s is not the one that the publisher has signed, so it is damaged or was changed", sumsFile)
+		return releaselist.RefusalError(sumsFile + " is not the one that the publisher has signed, so it is damaged or was changed")
 	}
 	return nil
+}
+
+// adviseAfter says what to do after a download has failed.
+func adviseAfter(err error) string {
+	// Nothing checks the programs that -from names, so it is no way around a refusal.
+	if _, isRefused := errors.AsType[releaselist.RefusalError](err); isRefused {
+		return "do not install these files by hand either, and tell whoever runs that server"
+	}
+	return "try again, or name the programs with -from"
 }
 
 // sumOf returns a file's hash in the output of sha256sum, or "".

@@ -32,10 +32,10 @@ func TestMissingProgramsAreDownloadedOnceAndChecked(t *testing.T) {
 	}{
 		{"archive", name, good, sum(deb, nil) + sum(name, good), ""},
 		{"package", deb, []byte("deb"), sum(deb, []byte("deb")), ""},
-		{"changed package", deb, []byte("bed"), sum(deb, []byte("deb")), "checksum is not"},
+		{"changed package", deb, []byte("bed"), sum(deb, []byte("deb")), "was changed; do not install"},
 		{"cut off", name, good[:len(good)/2], sum(name, good), "checksum is not"},
 		{"not listed", name, good, sum("old_"+name, good), "does not list it"},
-		{"missing", "elsewhere", good, sum(name, good), "status 404"},
+		{"missing", "elsewhere", good, sum(name, good), "status 404; try again"},
 		{"another CPU", name, other, sum(name, other), "no programs for linux/arm64"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -89,6 +89,9 @@ func TestAProgramWithAKeyDownloadsOnlyWhatIsSigned(t *testing.T) {
 		_, err := r.download(t.Context(), file, "arm64")
 		if (err == nil) != (failure == "") || !strings.Contains(fmt.Sprint(err), failure) {
 			t.Errorf("got %v, want the failure %q", err, failure)
+		}
+		if err != nil && strings.Contains(adviseAfter(err), "-from") {
+			t.Errorf("after %q, the advice is %q; want none that skips the check", err, adviseAfter(err))
 		}
 	}
 }

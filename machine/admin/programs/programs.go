@@ -102,8 +102,7 @@ func (s *Source) For(ctx context.Context, arch string, preferPackage bool) (*Set
 	}
 	s.sets[at], err = s.Fallback.download(ctx, file, arch)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "download %s from %s: %w; try again, or name the programs with -from",
-			file, s.Fallback.URL, err)
+		return nil, errs.New(errs.Unavailable, "download %s from %s: %w; %s", file, s.Fallback.URL, err, adviseAfter(err))
 	}
 	return s.sets[at], nil
 }
