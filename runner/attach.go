@@ -198,7 +198,7 @@ func (s *attachment) Send(ctx context.Context) error {
 
 // hasUnrenewed reports whether there is an attempt that this stream has not renewed.
 func (s *attachment) hasUnrenewed(renewed map[attemptKey]bool) bool {
-	for _, a := range s.runner.currentAttempts() {
+	for _, a := range s.runner.attemptsToRenew() {
 		if !renewed[a.key] {
 			return true
 		}
@@ -211,7 +211,7 @@ func (s *attachment) renew(renewed map[attemptKey]bool) (time.Duration, error) {
 	interval := protocol.JobRenewal
 	request := &runnerpb.Renew{}
 	clear(renewed)
-	for _, a := range s.runner.currentAttempts() {
+	for _, a := range s.runner.attemptsToRenew() {
 		request.Fences = append(request.Fences, a.key.fence())
 		interval = min(interval, a.renewInterval())
 		renewed[a.key] = true

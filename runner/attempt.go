@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"waypoint/api/deploymentpb"
@@ -44,6 +45,9 @@ type attempt struct {
 	report *jobpb.Report    // the result of an init job or a rehearsal
 	cancel context.CancelCauseFunc
 
+	// awaitsEngine puts off the first renewal. The cluster gives a job that was never renewed to another runner.
+	awaitsEngine atomic.Bool
+
 	tickets chan filesTicket // announces the user of a job that serves files
 
 	// deploying is held while a platform deploys or destroys. Apps share things such as networks, and a platform
@@ -53,13 +57,12 @@ type attempt struct {
 	choices sync.Map
 	images  savedImages
 
-	mu          sync.Mutex
-	confirmed   chan struct{}                 // is closed by the first renewal
-	update      *atomicUpdate                 // nil unless the attempt holds its workspace; its stages read it without mu
-	isConfirmed bool                          // confirmed is closed
-	expires     time.Time                     // the end of the lease minus the margin, by this machine's clock
-	lastChecks  []func(context.Context) error // see checkAtEnd
-	finish      *runnerpb.Finish              // is set when the attempt has ended
+	mu         sync.Mutex
+	confirmed  chan struct{}                 // is closed by the first renewal
+	update     *atomicUpdate                 // nil unless the attempt holds its workspace; its stages read it without mu
+	expires    time.Time                     // the end of the lease minus the margin, by this machine's clock
+	lastChecks []func(context.Context) error // see checkAtEnd
+	finish     *runnerpb.Finish              // is set when the attempt has ended
 }
 
 func newAttempt(r *Runner, assign *runnerpb.Assign) *attempt {
@@ -94,8 +97,9 @@ func (a *attempt) renewed(sent time.Time) {
 	if expires := sent.Add(a.lease - a.margin); expires.After(a.expires) {
 		a.expires = expires
 	}
-	if !a.isConfirmed {
-		a.isConfirmed = true
+	select {
+	case <-a.confirmed:
+	default:
 		close(a.confirmed)
 	}
 }
@@ -147,6 +151,13 @@ func (a *attempt) work(ctx context.Context) error {
 // have gone to another runner in the meantime.
 func (a *attempt) run(ctx context.Context) {
 	defer a.cancel(nil)
+	if a.awaitsEngine.Load() {
+		// The cluster waits for a third of a lease. If the job is still here after half of one, it can go nowhere else.
+		a.runner.swarm.awaitEngine(ctx, a.lease/2)
+		a.awaitsEngine.Store(false)
+		a.runner.signal()
+	}
+
 	var lease sync.WaitGroup
 	leaseCtx, stopLease := context.WithCancel(ctx)
 	lease.Go(func() { a.enforceLease(leaseCtx) })

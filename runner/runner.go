@@ -249,6 +249,7 @@ func (r *Runner) stop(ctx context.Context) {
 // assign starts an attempt, unless it is a repeated assignment.
 func (r *Runner) assign(ctx context.Context, assign *runnerpb.Assign) {
 	a := newAttempt(r, assign)
+	a.awaitsEngine.Store(r.swarm.mustCheck(a.job.GetSpec()))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopping || r.seen[a.key] {
@@ -297,6 +298,11 @@ func (r *Runner) currentAttempts() []*attempt {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.attempts))
+}
+
+// attemptsToRenew returns the current attempts, without those that wait for the engine.
+func (r *Runner) attemptsToRenew() []*attempt {
+	return slices.DeleteFunc(r.currentAttempts(), func(a *attempt) bool { return a.awaitsEngine.Load() })
 }
 
 // signal wakes the stream because there may be something to send.

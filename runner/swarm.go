@@ -14,12 +14,16 @@ import (
 	"waypoint/runner/swarm"
 )
 
-// maxSwarmPause is the longest time between jobs about the swarm that do not succeed.
-const maxSwarmPause = time.Hour
+const (
+	// maxSwarmPause is the longest time between jobs about the swarm that do not succeed.
+	maxSwarmPause = time.Hour
+	// enginePause is the time between two questions to an engine that a job waits for.
+	enginePause = 250 * time.Millisecond
+)
 
 // swarmMember keeps the Docker engine of this machine in the cluster's swarm. It changes nothing itself, but queues
-// jobs for its own runner, because the cluster runs only one such job at a time. The methods currentRole and
-// helloChanged accept a nil receiver, for runners that leave their engine alone.
+// jobs for its own runner, because the cluster runs only one such job at a time. The methods currentRole,
+// helloChanged and mustCheck accept a nil receiver, for runners that leave their engine alone.
 type swarmMember struct {
 	*swarm.Member
 	runner   *Runner
@@ -52,6 +56,28 @@ func (m *swarmMember) helloChanged() <-chan struct{} {
 		return nil
 	}
 	return m.changed
+}
+
+// mustCheck reports whether a job needs this machine's engine as a manager, and could run on another machine instead.
+// The role by which the cluster has chosen this runner is as old as the last look.
+func (m *swarmMember) mustCheck(spec *jobpb.Spec) bool {
+	isBound := spec.GetTarget().GetRunnerId() != "" || spec.GetTarget().GetHost() != ""
+	isManager := m.currentRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER
+	// Sites are down until a job without a slot has run, so it is best left where it can use the next leader at once.
+	return isManager && !isBound && spec.ChangesInstances() && spec.NeedsSlot()
+}
+
+// awaitEngine waits until the engine reaches the swarm's leader, but no longer than the limit.
+func (m *swarmMember) awaitEngine(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for !m.Responds(ctx) {
+		select {
+		case <-time.After(enginePause):
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // run checks the engine regularly until ctx ends, and queues a job when there is something to do.

@@ -35,6 +35,7 @@ type engine struct {
 	swarm   string // "": none
 	manager bool
 	down    bool
+	problem string
 }
 
 func (s *engines) add(addr, swarm string) *engine {
@@ -49,6 +50,7 @@ func (e *engine) State(context.Context) (*swarm.State, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := &swarm.State{Inactive: e.swarm == "", Manager: e.manager, ID: e.swarm, JoinToken: "token of " + e.swarm}
+	s.Problem = e.problem
 	for _, other := range e.all {
 		if e.swarm == "" || other.swarm != e.swarm {
 			continue
@@ -126,6 +128,12 @@ func (e *engine) stop() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.swarm, e.manager = "", false
+}
+
+func (e *engine) setProblem(problem string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.problem = problem
 }
 
 // with is the configuration of a runner on the engine's machine.
@@ -206,6 +214,30 @@ func TestEngineInAnotherSwarmIsLeftAlone(t *testing.T) {
 	}
 	other.stop()
 	b.awaitRoles("manager worker")
+}
+
+func TestAJobLeavesARunnerWhoseEngineHasJustLostItsLeader(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, 15*time.Second, 1)
+	b.project(wholeApp)
+	s := &engines{}
+	byHost := map[string]*engine{"a": s.add("a", "adopted"), "b": s.add("b", "adopted"), "c": s.add("c", "adopted")}
+	for i, e := range s.all {
+		b.start(func(c *runner.Config) {
+			e.with(false)(c)
+			c.Swarm.Interval = time.Hour // The cluster must not hear of the problem.
+		})
+		b.awaitRoles(strings.TrimSpace(strings.Repeat("manager ", i+1)))
+	}
+
+	first := b.Store.Read().Runners()[0]
+	byHost[first.GetHost()].setProblem("the swarm does not have a leader")
+	job := b.ended(b.submit(b.spec(jobpb.Operation_OPERATION_UP)), jobpb.State_STATE_SUCCEEDED)
+
+	if job.GetRunnerId() == first.GetId() || job.GetUnstartedAttempts() == 0 {
+		t.Errorf("runner %s ran the job after %d unstarted attempts; want that %s leaves it to another one",
+			job.GetRunnerId(), job.GetUnstartedAttempts(), first.GetId())
+	}
 }
 
 func TestLostSwarmIsReplacedOnRequest(t *testing.T) {

@@ -132,6 +132,12 @@ func (m *Member) Look(ctx context.Context) (role runnerpb.SwarmRole, due bool, e
 	return role, len(followers) > 0, err
 }
 
+// Responds reports whether the engine answers, and reaches the swarm's leader.
+func (m *Member) Responds(ctx context.Context) bool {
+	state, err := m.config.Engine.State(ctx)
+	return err == nil && state.Problem == ""
+}
+
 // view asks the engine and the cluster what they know about the swarm. The fence is nil outside of a job.
 func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, error) {
 	state, err := m.config.Engine.State(ctx)
