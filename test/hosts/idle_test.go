@@ -21,6 +21,11 @@ const printCosts = `for unit in server machine runner; do
 		echo $(awk '{ print $14 + $15 }' /proc/$pid/stat) $(awk '$1 == "write_bytes:" { print $2 }' /proc/$pid/io)
 	done`
 
+// printMemory prints the KiB that the three programs of a machine have in memory. A page that they share counts once.
+const printMemory = `for unit in server machine runner; do
+		cat /proc/$(systemctl show --value --property=MainPID waypoint-$unit)/smaps_rollup
+	done | awk '$1 == "Pss:" { sum += $2 } END { print sum }'`
+
 // cost is what the programs of all machines have used.
 type cost struct{ ticks, written byProgram }
 
@@ -28,6 +33,26 @@ type cost struct{ ticks, written byProgram }
 type byProgram [3]float64
 
 func (p byProgram) sum() float64 { return p[0] + p[1] + p[2] }
+
+func TestMemoryOfIdleMachines(t *testing.T) {
+	l := Start(t, Ready)
+	l.Init()
+	deployNotes(l, "notes", "", "")
+	must.NoError(t, harness.Pause(t.Context(), time.Minute))
+
+	const mostMB = 200
+	for _, m := range l.Machines {
+		var kibibytes float64
+		_, err := fmt.Sscan(m.Run(printMemory), &kibibytes)
+		must.NoError(t, err)
+
+		megabytes := kibibytes * 1024 / 1e6
+		t.Logf("the programs on %s take %.0f MB", m.Name, megabytes)
+		if megabytes > mostMB {
+			t.Errorf("the programs on %s take %.0f MB, want at most %d", m.Name, megabytes, mostMB)
+		}
+	}
+}
 
 // TestIdleMachinesCostNoMoreThanWithThePreviousRelease measures the same cluster before and after its upgrade.
 func TestIdleMachinesCostNoMoreThanWithThePreviousRelease(t *testing.T) {
