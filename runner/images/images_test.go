@@ -316,6 +316,30 @@ func TestOnlyImagesInUseAreKept(t *testing.T) {
 	must.NoError(t, m.pull("app@"+digests[1].String()))
 }
 
+func TestADeploymentThatNamesItsImageByIDDoesNotStopPruning(t *testing.T) {
+	c := newNodes(t, 1)
+	m := c.start(0, "")
+	deployment := ids.New()
+	serving, _ := newImage(t, 1000)
+	m.push(serving, "app:"+deployment)
+	unused, _ := newImage(t, 1000)
+	m.push(unused, "app:unused")
+	id, err := serving.ConfigName()
+	must.NoError(t, err)
+	c.deployment(deployment, id.String(), deploymentpb.Status_STATUS_SUCCEEDED)
+
+	rest := &cluster{api: imagepb.NewImageServiceClient(m.cfg.Conn), store: m.store, logger: m.cfg.Logger}
+	yesterday := time.Now().Add(-24 * time.Hour)
+	must.NoError(t, rest.store.eachFile(blobs, func(path string, _ os.FileInfo) error { return os.Chtimes(path, time.Time{}, yesterday) }))
+	_, err = rest.pruneOnce(t.Context(), yesterday.Add(time.Hour))
+	must.NoError(t, err)
+
+	if m.blobs() != parts {
+		t.Errorf("%d blobs are left, want the %d of the deployment's image", m.blobs(), parts)
+	}
+	must.NoError(t, m.pull("app:"+deployment))
+}
+
 func randomBytes(n int) []byte {
 	content := make([]byte, n)
 	_, _ = io.ReadFull(rand.NewChaCha8([32]byte{}), content)

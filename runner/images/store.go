@@ -138,6 +138,10 @@ func (s *store) touchImage(digest v1.Hash) error {
 	if raw == nil {
 		return err
 	}
+	// A build that was not pushed names its image by the ID, which is the digest of its configuration. That lists no blobs.
+	if _, err := parseManifest(raw); err != nil {
+		return nil
+	}
 	return walk(raw, func(part v1.Hash) error {
 		if err := s.touch(part); !errs.Is(err, errs.NotFound) {
 			return err
