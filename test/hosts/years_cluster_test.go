@@ -83,11 +83,13 @@ func startAgingCluster(t *testing.T) *agingCluster {
 }
 
 // setUp turns off patching, and makes restore tests rare. Otherwise each step would have a round of both.
+// It turns off automatic drains too: a step ends all sessions of the mesh, and a new one can take 5 s, like a broken link.
 func (c *agingCluster) setUp(l *Lab) {
 	runWithStoreKey(l, "machine", "init", "root@a", "root@b", "ubuntu@c", "-domain="+Domain, "-patch-window=off",
 		"-acme="+acmeDirectory, "-acme-email=ops@example.com", "-backup="+bucketLocation, "-backup-endpoint="+c.store.Endpoint,
 		"-backup-store-ca="+saveAuthority(l, c.store), "-recovery-file="+c.recoveryFile)
 	l.Waypoint("backup", "setup", "-test-every=180d")
+	l.Waypoint("machine", "settings", "-automatic-drains=false")
 	c.deployGuestbook(l)
 	c.deployNotes(l)
 	c.pass(l, day)
