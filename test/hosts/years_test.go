@@ -146,6 +146,19 @@ func (c *agingCluster) restoreAfterAYear(l *Lab) {
 	c.awaitWell(l)
 }
 
+// sizeOfBucket also logs the large folders, which show what has grown.
+func (c *agingCluster) sizeOfBucket(l *Lab) (total int64) {
+	const depth = 4 // the bucket's path, the cluster, the kind of data, and mostly the project
+	byFolder := c.store.Bytes(l.t, depth)
+	for _, folder := range slices.Sorted(maps.Keys(byFolder)) {
+		total += byFolder[folder]
+		if byFolder[folder] >= 1<<20 {
+			l.t.Logf("%s has %d KiB", folder, byFolder[folder]>>10)
+		}
+	}
+	return total
+}
+
 // sizes returns the bytes of the cluster's state, of the bucket, and of what Waypoint and Docker keep on each machine.
 func (c *agingCluster) sizes(l *Lab) map[string]int64 {
 	// The file of a store has room in reserve, so what counts is the usage of its file system.
@@ -153,7 +166,7 @@ func (c *agingCluster) sizes(l *Lab) map[string]int64 {
 		du --summarize --block-size=1 --one-file-system /var/lib/docker
 		du --summarize --block-size=1 --exclude=$store --exclude=$store.img /var/lib/waypoint*
 		df --block-size=1 --output=used,target $store | tail -1`
-	sizes := map[string]int64{"the bucket": c.store.Bytes(l.t)}
+	sizes := map[string]int64{"the bucket": c.sizeOfBucket(l)}
 	add := func(name, lines string) {
 		l.t.Logf("%s:\n%s", name, lines)
 		for line := range strings.Lines(lines) {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -211,13 +212,17 @@ func withKey(next http.Handler) http.Handler {
 	})
 }
 
-// Bytes returns the size of the objects in a bucket in memory, without their earlier versions.
-func (s *Store) Bytes(t testing.TB) (total int64) {
+// Bytes returns the size of the objects in a bucket in memory, without their earlier versions. It adds them up by their
+// folders, down to a depth.
+func (s *Store) Bytes(t testing.TB, depth int) map[string]int64 {
 	t.Helper()
 	list, err := s.Backend.ListBucket(Bucket, nil, gofakes3.ListBucketPage{})
 	must.NoError(t, err)
+
+	byFolder := map[string]int64{}
 	for _, object := range list.Contents {
-		total += object.Size
+		folders := strings.Split(path.Dir(object.Key), "/")
+		byFolder[path.Join(folders[:min(depth, len(folders))]...)] += object.Size
 	}
-	return total
+	return byFolder
 }
