@@ -37,6 +37,7 @@ var scaledDown = []clocks.Edit{
 	{File: "agent/leader/jobs/jobs.go", Old: "c.PruneEvery, time.Minute", New: "c.PruneEvery, 3*time.Second"},
 	{File: "agent/leader/journal/prune.go", Old: "pruneEvery = 30 * time.Minute", New: "pruneEvery = 5 * time.Second"},
 	{File: "agent/leader/layers/layers.go", Old: "retryPause = 17 * time.Minute", New: "retryPause = 5 * time.Second"},
+	{File: "agent/leader/trash/trash.go", Old: "every = 10 * time.Minute, 6 * time.Hour", New: "every = 5 * time.Second, 10 * time.Second"},
 }
 
 // agingApps are the sites by their projects: one with a volume, and one with PostgreSQL.
