@@ -154,6 +154,12 @@ func (a *attempt) run(ctx context.Context) {
 	if a.awaitsEngine.Load() {
 		// The cluster waits for a third of a lease. If the job is still here after half of one, it can go nowhere else.
 		a.runner.swarm.awaitEngine(ctx, a.lease/2)
+		// The job has not begun, so it need not fail because this runner stops.
+		if errors.Is(context.Cause(ctx), errStopped) {
+			a.log.Close()
+			a.abandon(errStopped)
+			return
+		}
 		a.awaitsEngine.Store(false)
 		a.runner.signal()
 	}
@@ -203,8 +209,7 @@ func (a *attempt) end(ctx context.Context, err error) {
 	// once the lease has expired.
 	leftToOthers := errors.Is(cause, errStopped) && a.job.GetSpec().GetLost() != nil
 	if errors.Is(cause, errLeaseLost) || errors.Is(cause, errStale) || leftToOthers {
-		logger.Warn("abandoned an attempt", "job", a.key.job, "attempt", a.key.attempt, "cause", cause)
-		a.runner.forget(a.key)
+		a.abandon(cause)
 		return
 	}
 	finish := &runnerpb.Finish{Fence: a.key.fence(), Report: a.report}
@@ -237,6 +242,12 @@ func (a *attempt) end(ctx context.Context, err error) {
 	a.mu.Unlock()
 	logger.Info("job ended", "job", a.key.job, "attempt", a.key.attempt, "state", finish.GetState())
 	a.runner.signal()
+}
+
+// abandon forgets the attempt without a result.
+func (a *attempt) abandon(cause error) {
+	a.runner.config.Logger.Warn("abandoned an attempt", "job", a.key.job, "attempt", a.key.attempt, "cause", cause)
+	a.runner.forget(a.key)
 }
 
 // isInterruption reports whether the attempt has failed for a reason outside of the project's files.

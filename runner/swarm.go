@@ -72,9 +72,7 @@ func (m *swarmMember) awaitEngine(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !m.Responds(ctx) {
-		select {
-		case <-time.After(enginePause):
-		case <-ctx.Done():
+		if task.Sleep(ctx, enginePause) != nil {
 			return
 		}
 	}

@@ -36,6 +36,8 @@ type engine struct {
 	manager bool
 	down    bool
 	problem string
+	hangs   bool
+	ignored int // number of calls that got no answer
 }
 
 func (s *engines) add(addr, swarm string) *engine {
@@ -46,7 +48,12 @@ func (s *engines) add(addr, swarm string) *engine {
 	return e
 }
 
-func (e *engine) State(context.Context) (*swarm.State, error) {
+func (e *engine) State(ctx context.Context) (*swarm.State, error) {
+	if e.ignoresCall() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := &swarm.State{Inactive: e.swarm == "", Manager: e.manager, ID: e.swarm, JoinToken: "token of " + e.swarm}
@@ -130,10 +137,38 @@ func (e *engine) stop() {
 	e.swarm, e.manager = "", false
 }
 
-func (e *engine) setProblem(problem string) {
+func (e *engine) loseLeader() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.problem = problem
+	e.problem = "the swarm does not have a leader"
+}
+
+func (e *engine) findLeader() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.problem = ""
+}
+
+func (e *engine) hang() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.hangs = true
+}
+
+// ignoresCall reports whether a call gets no answer, and counts such calls.
+func (e *engine) ignoresCall() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.hangs {
+		e.ignored++
+	}
+	return e.hangs
+}
+
+func (e *engine) hasIgnoredACall() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.ignored > 0
 }
 
 // with is the configuration of a runner on the engine's machine.
@@ -216,28 +251,88 @@ func TestEngineInAnotherSwarmIsLeftAlone(t *testing.T) {
 	b.awaitRoles("manager worker")
 }
 
-func TestAJobLeavesARunnerWhoseEngineHasJustLostItsLeader(t *testing.T) {
-	t.Parallel()
-	b := newFixture(t, 15*time.Second, 1)
-	b.project(wholeApp)
+// manager is a runner on a machine whose engine manages the swarm.
+type manager struct {
+	engine *engine
+	stop   func()
+}
+
+// startManagers starts runners that look at their engines only once, so the cluster hears of no later fault.
+// It returns the one that gets the next job, and its ID.
+func (b *fixture) startManagers(hosts ...string) (first manager, id string) {
+	b.Helper()
 	s := &engines{}
-	byHost := map[string]*engine{"a": s.add("a", "adopted"), "b": s.add("b", "adopted"), "c": s.add("c", "adopted")}
+	for _, host := range hosts {
+		s.add(host, "adopted")
+	}
+
+	byHost := map[string]manager{}
 	for i, e := range s.all {
-		b.start(func(c *runner.Config) {
+		_, stop := b.start(func(c *runner.Config) {
 			e.with(false)(c)
-			c.Swarm.Interval = time.Hour // The cluster must not hear of the problem.
+			c.Swarm.Interval = time.Hour
 		})
+		byHost[e.addr] = manager{engine: e, stop: stop}
 		b.awaitRoles(strings.TrimSpace(strings.Repeat("manager ", i+1)))
 	}
 
-	first := b.Store.Read().Runners()[0]
-	byHost[first.GetHost()].setProblem("the swarm does not have a leader")
-	job := b.ended(b.submit(b.spec(jobpb.Operation_OPERATION_UP)), jobpb.State_STATE_SUCCEEDED)
+	chosen := b.Store.Read().Runners()[0]
+	return byHost[chosen.GetHost()], chosen.GetId()
+}
 
-	if job.GetRunnerId() == first.GetId() || job.GetUnstartedAttempts() == 0 {
-		t.Errorf("runner %s ran the job after %d unstarted attempts; want that %s leaves it to another one",
-			job.GetRunnerId(), job.GetUnstartedAttempts(), first.GetId())
+// wantLeftBy waits until the job has succeeded, and fails the test unless it went from this runner to another one.
+func (b *fixture) wantLeftBy(runnerID, jobID string) {
+	b.Helper()
+	job := b.ended(jobID, jobpb.State_STATE_SUCCEEDED)
+	if job.GetRunnerId() == runnerID || job.GetUnstartedAttempts() == 0 {
+		b.Errorf("runner %s ran the job after %d unstarted attempts; want that %s leaves it to another one",
+			job.GetRunnerId(), job.GetUnstartedAttempts(), runnerID)
 	}
+}
+
+func TestAJobLeavesARunnerWhoseEngineHasJustFailed(t *testing.T) {
+	t.Parallel()
+	faults := map[string]func(*engine){"no leader": (*engine).loseLeader, "no answer": (*engine).hang}
+	for name, fail := range faults {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t, 15*time.Second, 1)
+			b.project(wholeApp)
+			first, id := b.startManagers("a", "b", "c")
+
+			fail(first.engine)
+
+			b.wantLeftBy(id, b.submit(b.spec(jobpb.Operation_OPERATION_UP)))
+		})
+	}
+}
+
+func TestAJobLeavesARunnerThatStopsWhileItWaitsForItsEngine(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, 15*time.Second, 1)
+	b.project(wholeApp)
+	first, id := b.startManagers("a", "b", "c")
+	first.engine.hang()
+
+	job := b.submit(b.spec(jobpb.Operation_OPERATION_UP))
+	wait.For(t, timeout, "a question to the engine", first.engine.hasIgnoredACall)
+	first.stop()
+
+	b.wantLeftBy(id, job)
+}
+
+func TestAJobWaitsForTheEngineOfTheOnlyRunner(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, 15*time.Second, 1)
+	b.project(wholeApp)
+	only, _ := b.startManagers("a")
+	only.engine.loseLeader()
+
+	job := b.submit(b.spec(jobpb.Operation_OPERATION_UP))
+	wait.For(t, timeout, "an attempt that does not start", func() bool { return b.job(job).GetUnstartedAttempts() > 0 })
+	only.engine.findLeader()
+
+	b.ended(job, jobpb.State_STATE_SUCCEEDED)
 }
 
 func TestLostSwarmIsReplacedOnRequest(t *testing.T) {
