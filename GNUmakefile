@@ -310,7 +310,7 @@ build: ## build bin/waypoint and, on Linux, bin/waypoint-entrypoint and bin/wayp
 	scripts/build bin
 
 .PHONY: release
-release: ## write archives, Debian packages, install.sh and checksums to dist/ (RELEASE_URL=where they will be; RELEASE_KEY=signs them; PLATFORMS=linux/amd64: only some)
+release: ## write archives, Debian packages, bills of materials, install.sh and checksums to dist/ (RELEASE_URL=where they will be; RELEASE_KEY=signs them; PLATFORMS=linux/amd64: only some)
 	scripts/release
 
 # BIN is a directory with programs that are built already. So is bin for sudo, whose PATH often has no go.

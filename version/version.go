@@ -13,7 +13,7 @@ var (
 	Commit  = "unknown"   // short git hash, with "-dirty" if the tree was changed
 	URL     = ""          // of the folder with the files of this release, if it is published
 	ListURL = ""          // of the newest list of releases, unless that is beside the folder
-	Key     = ""          // with which the publisher signs that list: an SSH public key in base64
+	Key     = ""          // with which the publisher may sign that list: SSH public keys in base64, with commas between them
 )
 
 // Build describes this build.

@@ -16,6 +16,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,16 +58,16 @@ type RefusalError string
 
 func (e RefusalError) Error() string { return string(e) }
 
-// Parse reads a list. The key is the public key of the publisher in base64, as in the second field of a .pub file. If it is
-// empty, the list needs no signature.
-func Parse(text []byte, key string) (List, error) {
+// Parse reads a list that one of the publisher's public keys has signed. Commas separate the keys, each of which is in
+// base64, as in the second field of a .pub file. Without keys, the list needs no signature.
+func Parse(text []byte, keys string) (List, error) {
 	body, _, isSigned := bytes.Cut(text, []byte(signatureStart))
 	switch {
-	case key == "":
+	case keys == "":
 	case !isSigned:
 		return nil, RefusalError("the list of releases is not signed")
 	default:
-		if err := verify(body, text[len(body):], key); err != nil {
+		if err := verify(body, text[len(body):], keys); err != nil {
 			return nil, RefusalError("the list of releases was not signed by the publisher of this program: " + err.Error())
 		}
 	}
@@ -81,20 +82,17 @@ func Parse(text []byte, key string) (List, error) {
 	return list, nil
 }
 
-func verify(body, armored []byte, key string) error {
-	wire, err := base64.StdEncoding.DecodeString(key)
-	if err != nil {
-		return err
-	}
-	public, err := ssh.ParsePublicKey(wire)
-	if err != nil {
-		return err
-	}
+func verify(body, armored []byte, keys string) error {
 	signature, err := sshsig.Unarmor(armored)
 	if err != nil {
 		return err
 	}
-	return sshsig.Verify(bytes.NewReader(body), signature, public, signature.HashAlgorithm, namespace)
+
+	signer := base64.StdEncoding.EncodeToString(signature.PublicKey.Marshal())
+	if !slices.Contains(strings.Split(keys, ","), signer) {
+		return fmt.Errorf("it does not know the key %s", ssh.FingerprintSHA256(signature.PublicKey))
+	}
+	return sshsig.Verify(bytes.NewReader(body), signature, signature.PublicKey, signature.HashAlgorithm, namespace)
 }
 
 // Find returns the entry of a release. A list without it is older than that release, and may hide later ones too.
@@ -134,7 +132,7 @@ func URLBeside(releaseURL string) string {
 }
 
 // Fetch downloads and parses a list. The request tells nothing about the cluster or its release.
-func Fetch(ctx context.Context, url, key string) (List, error) {
+func Fetch(ctx context.Context, url, keys string) (List, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -156,7 +154,7 @@ func Fetch(ctx context.Context, url, key string) (List, error) {
 	if len(text) > maxBytes {
 		return nil, fmt.Errorf("%s has more than %d MiB", url, maxBytes>>20)
 	}
-	return Parse(text, key)
+	return Parse(text, keys)
 }
 
 // CheckRedirect keeps a download on HTTPS, because nothing else protects a release that is not signed.

@@ -11,6 +11,7 @@ tool (
 )
 
 require (
+	github.com/CycloneDX/cyclonedx-go v0.12.0
 	github.com/bufbuild/protocompile v0.14.1
 	golang.org/x/exp v0.0.0-20261009195045-ca0d7ba23607
 	golang.org/x/tools v0.51.0

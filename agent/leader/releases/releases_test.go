@@ -49,4 +49,13 @@ func TestOnlyANewListOfThePublisherCounts(t *testing.T) {
 
 	must.NoError(t, os.WriteFile(site.ListPath(), old, 0o600))
 	want("0.8.0", "older than release 0.8.0", retryAfter)
+
+	// The publisher replaces its key with one that this program was built to accept too.
+	successor := mirror.NewKey(t)
+	publish("0.8.0", successor)
+	want("0.8.0", "does not know the key SHA256:", retryAfter)
+	task.Key += "," + successor.Public
+	want("0.8.0", "", every)
+	publish("0.8.1", publisher)
+	want("0.8.1", "", every)
 }
