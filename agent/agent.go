@@ -22,6 +22,7 @@ import (
 	"waypoint/agent/leader/jobs"
 	"waypoint/agent/leader/journal"
 	"waypoint/agent/leader/notify"
+	"waypoint/agent/probation"
 	"waypoint/api/nodepb"
 	"waypoint/cluster"
 	"waypoint/errs"
@@ -64,6 +65,7 @@ type Agent struct {
 	uploads        *uploads.Store
 	images         *rpcimage.Service
 	archives       *archiver.Archiver
+	probation      *probation.Keeper
 	allVitals      *vitals.Cache
 	restarts       *notify.RestartCounter
 	silentMachines func() []string
@@ -307,6 +309,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go("vitals", func(context.Context) error { return a.allVitals.Run(sessions) })
 	group.Go("restarts", func(context.Context) error { return a.restarts.Run(sessions) })
 	group.Go("archives", func(context.Context) error { return a.archives.Run(sessions) })
+	group.Go("upgrade", func(context.Context) error { return a.lookAfterUpgrade(sessions) })
 	group.Go("databases", func(context.Context) error { return a.maintainDatabases(sessions) })
 	group.Go("downloads", func(context.Context) error { return a.reportDownloads(sessions) })
 	group.Go("schedules", func(context.Context) error { return a.runSchedules(sessions) })

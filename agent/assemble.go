@@ -106,6 +106,7 @@ func (a *Agent) assemble(cfg Config, store *state.Store) (err error) {
 	a.restarts = &notify.RestartCounter{Store: store, Now: c.Consensus.Clock.Now}
 	a.newLeaderTasks(cfg, store)
 	a.archives = a.newArchiver(cfg.Archives, store)
+	a.probation = a.newProbation(store)
 
 	serverConfig := serve.Config{
 		Store:       store,
@@ -440,6 +441,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, cfg 
 		Removal:    c.Membership.Removal,
 		Leadership: c.Membership.Leadership,
 		Clock:      c.Consensus,
+		Probation:  a.probation,
 		Status:     local.Status,
 		Peer:       c.Peers.Peer,
 		Now:        c.Consensus.Clock.Now,

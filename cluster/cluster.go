@@ -45,6 +45,7 @@ type Cluster struct {
 
 	cfg         Config
 	tuning      Tuning
+	mark        *releaseMark
 	certificate *authority.Certificate
 	listener    *pki.Listener
 	raft        *raftnet.Stream
@@ -111,8 +112,8 @@ func (c *Cluster) open(ctx context.Context) error {
 		Probe:     c.tuning.Probe,
 	})
 	c.cleanup.add("peer connections", c.Peers.Close)
-	// From here on the state may be written in the form of this release.
-	if err := dir.SetRelease(&m.Node, c.cfg.Build.GetRelease()); err != nil {
+	c.mark = &releaseMark{dir: dir, node: m.Node}
+	if err := c.markUnlessOnProbation(m.Node.Release); err != nil {
 		return err
 	}
 	if err := c.openConsensus(dir); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
@@ -175,7 +176,7 @@ func buildWith(low, high uint32) *versionpb.Build {
 	return b
 }
 
-func TestNodeVersionIsRaisedOnceEveryServerSupportsIt(t *testing.T) {
+func TestNodeVersionIsRaisedOnceEveryServerIsFinalizing(t *testing.T) {
 	t.Parallel()
 	var log output
 	cfg := config(t, "a")
@@ -196,6 +197,17 @@ func TestNodeVersionIsRaisedOnceEveryServerSupportsIt(t *testing.T) {
 	a.stop()
 	a.cfg.Build = buildWith(9, 10)
 	a = a.atHome().ready()
+
+	finalizing := &clusterpb.Probation{Finalizing: true}
+	must.NoError(t, a.Membership.RecordProbation(t.Context(), finalizing))
+	a.stop()
+	a = a.atHome().ready()
+	a.apply("two")
+	if got := active(a); got != 9 {
+		t.Errorf("version %d is active though b may still go back", got)
+	}
+
+	must.NoError(t, b.Membership.RecordProbation(t.Context(), finalizing))
 	for _, m := range []*member{a, b} {
 		wait.For(t, patience, m.cfg.Name+" to speak version 10", func() bool { return active(m) == 10 })
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"net"
+	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -14,21 +15,71 @@ import (
 	"waypoint/protocol"
 )
 
-// checkStoredRelease checks that this build can open a data directory that was last written by the release
+// checkStoredRelease checks that this build can open a data directory that is marked with the release
 // in last. Nothing has been opened or changed yet, so that release still works after an error.
 func checkStoredRelease(dir *datadir.Dir, last string, own *versionpb.Build) error {
-	if last == "" { // This is the first start.
+	if last == "" { // The node is new, or has joined during a probation.
 		return nil
 	}
-	err := protocol.CheckStoredData(&versionpb.Build{Release: last}, own)
-	if err != nil && protocol.CompareReleases(last, own.GetRelease()) > 0 {
-		return errs.New(errs.Conflict, "data directory %s: %w; "+
-			"while other servers still run release %s, this one can also return to it as a new node: "+
-			"remove it from the cluster and join again with an empty data directory",
-			dir.Path(), err, own.GetRelease())
-	}
-	if err != nil {
+	if err := protocol.CheckStoredData(&versionpb.Build{Release: last}, own); err != nil {
 		return errs.New(errs.Conflict, "data directory %s: %w", dir.Path(), err)
+	}
+	return nil
+}
+
+// releaseMark is the release in a data directory, which keeps earlier releases from opening it.
+type releaseMark struct {
+	dir *datadir.Dir
+
+	mu   sync.Mutex
+	node datadir.Node
+}
+
+// MarkRelease keeps all earlier releases from opening the data directory.
+func (c *Cluster) MarkRelease() error {
+	c.mark.mu.Lock()
+	defer c.mark.mu.Unlock()
+
+	// After a failure, the next call must write again.
+	node := c.mark.node
+	if err := c.mark.dir.SetRelease(&node, c.cfg.Build.GetRelease()); err != nil {
+		return err
+	}
+	c.mark.node = node
+	return nil
+}
+
+// markUnlessOnProbation marks the data directory before anything is written to it, unless the release may be on
+// probation. Only the state can tell that, so markWhenFinal does the rest.
+func (c *Cluster) markUnlessOnProbation(last string) error {
+	if last == "" || protocol.CompareReleases(last, c.cfg.Build.GetPrevious()) == 0 {
+		return nil
+	}
+	return c.MarkRelease()
+}
+
+// markWhenFinal marks the data directory once the cluster uses the node protocol of this release. If that ends a
+// probation, it also takes a snapshot, so that no start has to replay the log of the previous release.
+func (c *Cluster) markWhenFinal(ctx context.Context) error {
+	select {
+	case <-c.Membership.Ready():
+	case <-ctx.Done():
+		return nil
+	}
+
+	own := c.cfg.Build.GetRanges().GetNode().GetCurrent()
+	hasWaited := c.cfg.Store.Meta().NodeVersion < own
+	for meta := c.cfg.Store.Meta(); meta.NodeVersion < own; meta = c.cfg.Store.Meta() {
+		if c.cfg.Store.WaitIndex(ctx, meta.Epoch, meta.Index+1) != nil {
+			return nil
+		}
+	}
+
+	if err := c.MarkRelease(); err != nil || !hasWaited {
+		return err
+	}
+	if err := c.Consensus.Replica.Raft.Snapshot().Error(); err != nil {
+		c.cfg.Logger.Warn("cannot take a snapshot after the upgrade, so the next regular one replaces it", "error", err)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func TestANodeOpensTheDataOfEveryEarlierRelease(t *testing.T) {
 	a.cfg.Build = release("6.1.0", "6.0") // It skips 6.0.
 	a = a.again().ready()
 	a.stop()
-	refusesToOpen(t, a.cfg, release("5.1.2", "5.0"), "join again with an empty data directory")
+	refusesToOpen(t, a.cfg, release("5.1.2", "5.0"), "run 6.1 or the release after it")
 }
 
 func TestNoServerStaysTwoReleasesBehind(t *testing.T) {

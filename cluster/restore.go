@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/versionpb"
 	"waypoint/cluster/consensus"
 	"waypoint/cluster/datadir"
@@ -17,6 +18,7 @@ import (
 	"waypoint/internal/clock"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
+	"waypoint/protocol"
 )
 
 // Archived is a snapshot archive whose state is loaded, and the secrets in it. It must be
@@ -128,6 +130,10 @@ func (a *Archived) create(cfg *Config, dir *datadir.Dir) error {
 		return err
 	}
 	node := cfg.newNode(m.Node.NodeID)
+	// A new cluster has no probation. The archive itself is its way back.
+	if protocol.OnProbation(cfg.Build, meta.NodeVersion) {
+		node.Probation = &clusterpb.Probation{Finalizing: true}
+	}
 	if err := certify(a.authority, m, node, clock.Now()); err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	start("consensus", c.Consensus.Run)
 	start("membership", c.Membership.Run)
 	start("root keys", func(ctx context.Context) error { return c.RootKeys.Run(ctx, c.Membership.Ready()) })
+	start("release", c.markWhenFinal)
 	start("Raft connections", c.closeRemoved)
 	start("certificate", func(ctx context.Context) error { return c.Authority.Run(ctx, c.Membership.Ready()) })
 	var err, reported error

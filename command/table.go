@@ -275,6 +275,8 @@ func clusterCommands() cli.Table {
 		{Name: "operator certificate list", New: operator.CertificateListCommand},
 		group("", "operator upgrade", "Prepare and perform upgrades of the servers", "waypoint operator upgrade check"),
 		{Name: "operator upgrade check", New: operator.UpgradeCheckCommand},
+		{Name: "operator upgrade finalize", New: operator.UpgradeFinalizeCommand},
+		{Name: "operator upgrade hold", New: operator.UpgradeHoldCommand},
 		{Name: "operator upgrade plan", New: operator.UpgradePlanCommand},
 		group(headingCluster, "token", "Manage tokens for users and runners", "waypoint token list"),
 		{Name: "token create", New: operator.TokenCreateCommand},

@@ -334,6 +334,5 @@ func (f *FSM) checkSupported(command *commandpb.Command, active uint32) error {
 
 // tooNew must not depend on anything that only newer builds know.
 func tooNew(active uint32) error {
-	return errs.New(errs.Unimplemented, "the command needs a newer node protocol than version %d, "+
-		"which is the active one until every server has been upgraded", active)
+	return protocol.NeedsFinalizing(fmt.Sprintf("the active node protocol is version %d, so this command", active))
 }

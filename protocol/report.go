@@ -35,16 +35,19 @@ type Part struct {
 	Kind  PartKind
 	Name  string // "runner build-1", for display
 	Build *versionpb.Build
+	// MayGoBack is true for a server whose release is on probation, if the target is the release before.
+	MayGoBack bool
 }
 
 // Action is what has to be done about a part when the servers are upgraded.
 type Action string
 
-// The actions. The servers can be upgraded only if every part's action is None, Later or Upgrade.
+// The actions. The servers can be upgraded only if every part's action is None, Later, Upgrade or Back.
 const (
 	None    Action = "none"    // it may stay as it is
 	Later   Action = "later"   // it may stay, and should be upgraded after the servers
 	Upgrade Action = "upgrade" // it is a server and can be upgraded to the target
+	Back    Action = "back"    // it is a server and can go back to the target
 	First   Action = "first"   // it must be upgraded before the servers
 	TooNew  Action = "too-new" // the target is too old for it: choose a newer one
 	Unknown Action = "unknown" // it does not say what it speaks
@@ -78,7 +81,7 @@ func Report(target *versionpb.Build, parts []Part) []Verdict {
 func judge(target *versionpb.Build, part Part, servers int) Verdict {
 	v := Verdict{Part: part}
 	if part.Kind == PartNode {
-		v.Action, v.Advice = judgeStep(part.Build, target, servers)
+		v.Action, v.Advice = judgeStep(part, target, servers)
 	}
 	name := part.Kind.Protocol()
 	wanted := Of(target.GetRanges(), name)
@@ -119,7 +122,8 @@ func judge(target *versionpb.Build, part Part, servers int) Verdict {
 
 // judgeStep applies the rules for servers. Several servers go one release at a time, because they run
 // side by side during the upgrade. A single server only has to open its own data.
-func judgeStep(from, to *versionpb.Build, servers int) (Action, string) {
+func judgeStep(server Part, to *versionpb.Build, servers int) (Action, string) {
+	from := server.Build
 	if from.GetRelease() == to.GetRelease() && from.GetCommit() == to.GetCommit() {
 		return None, "runs this build already"
 	}
@@ -133,6 +137,8 @@ func judgeStep(from, to *versionpb.Build, servers int) (Action, string) {
 		return Upgrade, "can be upgraded"
 	case !errs.Is(err, errs.Conflict):
 		return Unknown, err.Error()
+	case server.MayGoBack && CompareReleases(from.GetRelease(), to.GetRelease()) > 0:
+		return Back, "can go back, because its release is on probation"
 	case CompareReleases(from.GetRelease(), to.GetRelease()) > 0:
 		return TooNew, err.Error()
 	}

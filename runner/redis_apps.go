@@ -16,7 +16,7 @@ import (
 	"waypoint/database"
 	"waypoint/database/inapp"
 	"waypoint/database/redis"
-	"waypoint/errs"
+	"waypoint/protocol"
 	"waypoint/runner/databases"
 	"waypoint/runner/plugin"
 	"waypoint/runner/plugin/docker"
@@ -63,7 +63,7 @@ func addRedisApp(ctx context.Context, p *pipeline, block *projectfile.Database) 
 		return nil
 	}
 	if !isUpgraded {
-		return errs.New(errs.Unimplemented, `a new Redis needs release 0.8 on all servers: see "waypoint operator upgrade check"`)
+		return protocol.NeedsFinalizing("a new Redis")
 	}
 
 	password, err := redisPassword(ctx, p, block, conversion)

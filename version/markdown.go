@@ -17,7 +17,8 @@ This page says which releases of Waypoint's programs can work together. The prog
 
 Each release speaks a range of versions of each protocol, and two programs use the highest version that both of them
 speak. For example, a cluster with servers of 0.7 and of 0.8 uses version 9 of the node protocol. The features of
-version 10 become available once all servers run 0.8.
+version 10 become available once all servers run 0.8, and the upgrade is
+[finalized](../operations/upgrade.md#probation).
 
 A command fails if it needs a newer version of the api protocol than its server speaks. With servers before 0.7, it can
 only read and upgrade.

@@ -65,6 +65,7 @@ type Archiver struct {
 	cfg       Config
 	folder    folder
 	completed savedArchive // the newest archive for which the command has succeeded
+	saving    sync.Mutex   // held while an archive is written
 
 	mu     sync.Mutex
 	status *clusterpb.ArchiveStatus
@@ -140,7 +141,18 @@ func (a *Archiver) due(now time.Time) time.Time {
 	return due.Truncate(time.Second) // The names of archives have whole seconds.
 }
 
+// SaveNow saves an archive that is not due, unless no archives are saved. The command gets it at the next look.
+func (a *Archiver) SaveNow(ctx context.Context) error {
+	if a.cfg.Dir == "" {
+		return nil
+	}
+	return a.save(ctx, a.cfg.Now())
+}
+
 func (a *Archiver) save(ctx context.Context, now time.Time) error {
+	a.saving.Lock()
+	defer a.saving.Unlock()
+
 	// Without the barrier, a node that is cut off would replace all its archives by copies of one old state.
 	if err := a.cfg.ReadBarrier(ctx); err != nil {
 		return fmt.Errorf("save snapshot archive: %w", err)

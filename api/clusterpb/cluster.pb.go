@@ -77,7 +77,7 @@ func (x Authority_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Authority_State.Descriptor instead.
 func (Authority_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27, 0}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28, 0}
 }
 
 // Node is the membership record of a server node in the replicated state.
@@ -105,6 +105,7 @@ type Node struct {
 	// while the cluster serves its zone or has a DNS provider. A restart unsets it.
 	UrlDownAt     *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=url_down_at,json=urlDownAt,proto3" json:"url_down_at,omitempty"`
 	DnsProvider   *DNSProvider           `protobuf:"bytes,18,opt,name=dns_provider,json=dnsProvider,proto3" json:"dns_provider,omitempty"` // unset: it has none; since release 0.4
+	Probation     *Probation             `protobuf:"bytes,19,opt,name=probation,proto3" json:"probation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +266,100 @@ func (x *Node) GetDnsProvider() *DNSProvider {
 	return nil
 }
 
+func (x *Node) GetProbation() *Probation {
+	if x != nil {
+		return x.Probation
+	}
+	return nil
+}
+
+// Probation is what a server records about the probation of its release. It is part of the server's own row, because the
+// previous release stores that row as it comes, and drops this field when it starts there again.
+type Probation struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Release string                 `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"` // of the server, with its patch
+	Since   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`     // when the server first ran that release
+	// known_problems has hashes of the keys of the problems that the cluster had when the first server was upgraded.
+	KnownProblems []uint64               `protobuf:"fixed64,3,rep,packed,name=known_problems,json=knownProblems,proto3" json:"known_problems,omitempty"`
+	Held          bool                   `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`                             // an admin holds the finalizing off
+	HeldSetAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=held_set_at,json=heldSetAt,proto3" json:"held_set_at,omitempty"` // when held was last set or cleared; the newest record counts
+	Finalizing    bool                   `protobuf:"varint,6,opt,name=finalizing,proto3" json:"finalizing,omitempty"`                 // the previous release no longer opens this server's data
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Probation) Reset() {
+	*x = Probation{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Probation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Probation) ProtoMessage() {}
+
+func (x *Probation) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Probation.ProtoReflect.Descriptor instead.
+func (*Probation) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Probation) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *Probation) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Probation) GetKnownProblems() []uint64 {
+	if x != nil {
+		return x.KnownProblems
+	}
+	return nil
+}
+
+func (x *Probation) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *Probation) GetHeldSetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HeldSetAt
+	}
+	return nil
+}
+
+func (x *Probation) GetFinalizing() bool {
+	if x != nil {
+		return x.Finalizing
+	}
+	return false
+}
+
 // DNSProvider says where a node, while it leads, keeps the addresses of the servers that are up.
 type DNSProvider struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -276,7 +371,7 @@ type DNSProvider struct {
 
 func (x *DNSProvider) Reset() {
 	*x = DNSProvider{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +383,7 @@ func (x *DNSProvider) String() string {
 func (*DNSProvider) ProtoMessage() {}
 
 func (x *DNSProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[1]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +396,7 @@ func (x *DNSProvider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProvider.ProtoReflect.Descriptor instead.
 func (*DNSProvider) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{1}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DNSProvider) GetName() string {
@@ -340,7 +435,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +447,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[2]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +460,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{2}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Member) GetNode() *Node {
@@ -469,7 +564,7 @@ type Health struct {
 
 func (x *Health) Reset() {
 	*x = Health{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -481,7 +576,7 @@ func (x *Health) String() string {
 func (*Health) ProtoMessage() {}
 
 func (x *Health) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[3]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -494,7 +589,7 @@ func (x *Health) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Health.ProtoReflect.Descriptor instead.
 func (*Health) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{3}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Health) GetFromLeader() bool {
@@ -550,7 +645,7 @@ type LogStatus struct {
 
 func (x *LogStatus) Reset() {
 	*x = LogStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +657,7 @@ func (x *LogStatus) String() string {
 func (*LogStatus) ProtoMessage() {}
 
 func (x *LogStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[4]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +670,7 @@ func (x *LogStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogStatus.ProtoReflect.Descriptor instead.
 func (*LogStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{4}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LogStatus) GetHistory() *LogHistoryStatus {
@@ -608,7 +703,7 @@ type LogHistoryStatus struct {
 
 func (x *LogHistoryStatus) Reset() {
 	*x = LogHistoryStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +715,7 @@ func (x *LogHistoryStatus) String() string {
 func (*LogHistoryStatus) ProtoMessage() {}
 
 func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[5]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +728,7 @@ func (x *LogHistoryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogHistoryStatus.ProtoReflect.Descriptor instead.
 func (*LogHistoryStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{5}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LogHistoryStatus) GetBytes() uint64 {
@@ -692,7 +787,7 @@ type LogDrainStatus struct {
 
 func (x *LogDrainStatus) Reset() {
 	*x = LogDrainStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +799,7 @@ func (x *LogDrainStatus) String() string {
 func (*LogDrainStatus) ProtoMessage() {}
 
 func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[6]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +812,7 @@ func (x *LogDrainStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDrainStatus.ProtoReflect.Descriptor instead.
 func (*LogDrainStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{6}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LogDrainStatus) GetName() string {
@@ -770,7 +865,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +877,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[7]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +890,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{7}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ArchiveStatus) GetEvery() *durationpb.Duration {
@@ -835,7 +930,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +942,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[8]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +955,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{8}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MembersRequest) GetStatus() bool {
@@ -881,7 +976,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +988,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[9]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1001,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MembersResponse) GetMembers() []*Member {
@@ -946,7 +1041,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1053,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1066,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Peer) GetId() string {
@@ -1031,7 +1126,7 @@ type RaftPeersRequest struct {
 
 func (x *RaftPeersRequest) Reset() {
 	*x = RaftPeersRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1138,7 @@ func (x *RaftPeersRequest) String() string {
 func (*RaftPeersRequest) ProtoMessage() {}
 
 func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1151,7 @@ func (x *RaftPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersRequest.ProtoReflect.Descriptor instead.
 func (*RaftPeersRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 type RaftPeersResponse struct {
@@ -1072,7 +1167,7 @@ type RaftPeersResponse struct {
 
 func (x *RaftPeersResponse) Reset() {
 	*x = RaftPeersResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1179,7 @@ func (x *RaftPeersResponse) String() string {
 func (*RaftPeersResponse) ProtoMessage() {}
 
 func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1192,7 @@ func (x *RaftPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeersResponse.ProtoReflect.Descriptor instead.
 func (*RaftPeersResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftPeersResponse) GetPeers() []*Peer {
@@ -1146,7 +1241,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1253,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1266,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CreateJoinTokenRequest) GetLifetime() *durationpb.Duration {
@@ -1207,7 +1302,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1314,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1327,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateJoinTokenResponse) GetText() string {
@@ -1277,7 +1372,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1384,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1397,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -1349,7 +1444,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1456,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1469,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1444,7 +1539,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1551,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1564,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1502,7 +1597,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1609,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1622,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -1545,7 +1640,7 @@ type ComponentsRequest struct {
 
 func (x *ComponentsRequest) Reset() {
 	*x = ComponentsRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1652,7 @@ func (x *ComponentsRequest) String() string {
 func (*ComponentsRequest) ProtoMessage() {}
 
 func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1665,7 @@ func (x *ComponentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsRequest.ProtoReflect.Descriptor instead.
 func (*ComponentsRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 // ComponentsResponse lists the builds that the servers talk to.
@@ -1588,7 +1683,7 @@ type ComponentsResponse struct {
 
 func (x *ComponentsResponse) Reset() {
 	*x = ComponentsResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1695,7 @@ func (x *ComponentsResponse) String() string {
 func (*ComponentsResponse) ProtoMessage() {}
 
 func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1708,7 @@ func (x *ComponentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComponentsResponse.ProtoReflect.Descriptor instead.
 func (*ComponentsResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ComponentsResponse) GetMembers() []*Member {
@@ -1671,7 +1766,7 @@ type Runners struct {
 
 func (x *Runners) Reset() {
 	*x = Runners{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1778,7 @@ func (x *Runners) String() string {
 func (*Runners) ProtoMessage() {}
 
 func (x *Runners) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1791,7 @@ func (x *Runners) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runners.ProtoReflect.Descriptor instead.
 func (*Runners) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Runners) GetName() string {
@@ -1742,7 +1837,7 @@ type Instances struct {
 
 func (x *Instances) Reset() {
 	*x = Instances{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1849,7 @@ func (x *Instances) String() string {
 func (*Instances) ProtoMessage() {}
 
 func (x *Instances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1862,7 @@ func (x *Instances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instances.ProtoReflect.Descriptor instead.
 func (*Instances) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Instances) GetApp() *apppb.Ref {
@@ -1826,7 +1921,7 @@ type CommandLine struct {
 
 func (x *CommandLine) Reset() {
 	*x = CommandLine{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1933,7 @@ func (x *CommandLine) String() string {
 func (*CommandLine) ProtoMessage() {}
 
 func (x *CommandLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1946,7 @@ func (x *CommandLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandLine.ProtoReflect.Descriptor instead.
 func (*CommandLine) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CommandLine) GetUser() string {
@@ -1902,7 +1997,7 @@ type CallRecord struct {
 
 func (x *CallRecord) Reset() {
 	*x = CallRecord{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2009,7 @@ func (x *CallRecord) String() string {
 func (*CallRecord) ProtoMessage() {}
 
 func (x *CallRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2022,7 @@ func (x *CallRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRecord.ProtoReflect.Descriptor instead.
 func (*CallRecord) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CallRecord) GetNodeId() string {
@@ -1966,7 +2061,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2073,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2086,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 // ListAuthoritiesResponse lists the certificate authorities (CAs) that clients can pin.
@@ -2007,7 +2102,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2114,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2127,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListAuthoritiesResponse) GetAuthorities() []*Authority {
@@ -2078,7 +2173,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2185,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2198,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Authority) GetFingerprint() string {
@@ -2168,7 +2263,7 @@ type NodeAuthority struct {
 
 func (x *NodeAuthority) Reset() {
 	*x = NodeAuthority{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2275,7 @@ func (x *NodeAuthority) String() string {
 func (*NodeAuthority) ProtoMessage() {}
 
 func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2288,7 @@ func (x *NodeAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAuthority.ProtoReflect.Descriptor instead.
 func (*NodeAuthority) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeAuthority) GetName() string {
@@ -2232,7 +2327,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2339,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2352,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type ReplaceAuthorityResponse struct {
@@ -2268,7 +2363,7 @@ type ReplaceAuthorityResponse struct {
 
 func (x *ReplaceAuthorityResponse) Reset() {
 	*x = ReplaceAuthorityResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2375,7 @@ func (x *ReplaceAuthorityResponse) String() string {
 func (*ReplaceAuthorityResponse) ProtoMessage() {}
 
 func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2388,7 @@ func (x *ReplaceAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type DrainRequest struct {
@@ -2306,7 +2401,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2413,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2426,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DrainRequest) GetNode() string {
@@ -2357,7 +2452,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2369,7 +2464,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2382,7 +2477,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainResponse) GetNode() *Node {
@@ -2401,7 +2496,7 @@ type DrainStatusRequest struct {
 
 func (x *DrainStatusRequest) Reset() {
 	*x = DrainStatusRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2508,7 @@ func (x *DrainStatusRequest) String() string {
 func (*DrainStatusRequest) ProtoMessage() {}
 
 func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2521,7 @@ func (x *DrainStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusRequest.ProtoReflect.Descriptor instead.
 func (*DrainStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DrainStatusRequest) GetNode() string {
@@ -2460,7 +2555,7 @@ type DrainStatusResponse struct {
 
 func (x *DrainStatusResponse) Reset() {
 	*x = DrainStatusResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2567,7 @@ func (x *DrainStatusResponse) String() string {
 func (*DrainStatusResponse) ProtoMessage() {}
 
 func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2580,7 @@ func (x *DrainStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStatusResponse.ProtoReflect.Descriptor instead.
 func (*DrainStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DrainStatusResponse) GetNode() *Node {
@@ -2584,7 +2679,7 @@ type UserStream struct {
 
 func (x *UserStream) Reset() {
 	*x = UserStream{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2691,7 @@ func (x *UserStream) String() string {
 func (*UserStream) ProtoMessage() {}
 
 func (x *UserStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,7 +2704,7 @@ func (x *UserStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserStream.ProtoReflect.Descriptor instead.
 func (*UserStream) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UserStream) GetUser() string {
@@ -2642,7 +2737,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2749,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2762,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeaderRequest) GetNode() string {
@@ -2687,7 +2782,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2794,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +2807,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransferLeaderResponse) GetLeader() *Node {
@@ -2729,6 +2824,198 @@ func (x *TransferLeaderResponse) GetFormer() *Node {
 	return nil
 }
 
+type HoldUpgradeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cancel        bool                   `protobuf:"varint,1,opt,name=cancel,proto3" json:"cancel,omitempty"` // let the cluster finalize the upgrade by itself again
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldUpgradeRequest) Reset() {
+	*x = HoldUpgradeRequest{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldUpgradeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldUpgradeRequest) ProtoMessage() {}
+
+func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
+func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *HoldUpgradeRequest) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+type HoldUpgradeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Release       string                 `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`             // that is on probation
+	EndsAt        *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ends_at,json=endsAt,proto3" json:"ends_at,omitempty"` // when the upgrade is finalized, unless it is held
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldUpgradeResponse) Reset() {
+	*x = HoldUpgradeResponse{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldUpgradeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldUpgradeResponse) ProtoMessage() {}
+
+func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
+func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *HoldUpgradeResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *HoldUpgradeResponse) GetEndsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndsAt
+	}
+	return nil
+}
+
+type FinalizeUpgradeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeUpgradeRequest) Reset() {
+	*x = FinalizeUpgradeRequest{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeUpgradeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeUpgradeRequest) ProtoMessage() {}
+
+func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
+func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
+}
+
+type FinalizeUpgradeResponse struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Release           string                 `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`
+	ActiveNodeVersion uint32                 `protobuf:"varint,2,opt,name=active_node_version,json=activeNodeVersion,proto3" json:"active_node_version,omitempty"`
+	Unchanged         bool                   `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"` // no release was on probation
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *FinalizeUpgradeResponse) Reset() {
+	*x = FinalizeUpgradeResponse{}
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeUpgradeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeUpgradeResponse) ProtoMessage() {}
+
+func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
+func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *FinalizeUpgradeResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *FinalizeUpgradeResponse) GetActiveNodeVersion() uint32 {
+	if x != nil {
+		return x.ActiveNodeVersion
+	}
+	return 0
+}
+
+func (x *FinalizeUpgradeResponse) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
+	}
+	return false
+}
+
 type AcceptClockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Check         bool                   `protobuf:"varint,1,opt,name=check,proto3" json:"check,omitempty"` // only compare the clocks
@@ -2738,7 +3025,7 @@ type AcceptClockRequest struct {
 
 func (x *AcceptClockRequest) Reset() {
 	*x = AcceptClockRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +3037,7 @@ func (x *AcceptClockRequest) String() string {
 func (*AcceptClockRequest) ProtoMessage() {}
 
 func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +3050,7 @@ func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockRequest.ProtoReflect.Descriptor instead.
 func (*AcceptClockRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AcceptClockRequest) GetCheck() bool {
@@ -2785,7 +3072,7 @@ type AcceptClockResponse struct {
 
 func (x *AcceptClockResponse) Reset() {
 	*x = AcceptClockResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +3084,7 @@ func (x *AcceptClockResponse) String() string {
 func (*AcceptClockResponse) ProtoMessage() {}
 
 func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +3097,7 @@ func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockResponse.ProtoReflect.Descriptor instead.
 func (*AcceptClockResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AcceptClockResponse) GetClusterTime() *timestamppb.Timestamp {
@@ -2851,7 +3138,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +3150,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[40]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +3163,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Archive) GetClusterId() string {
@@ -2943,7 +3230,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3242,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[41]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3255,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{41}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type SaveSnapshotResponse struct {
@@ -2980,7 +3267,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3279,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[42]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3292,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{42}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3026,7 +3313,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3325,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[43]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3338,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{43}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -3080,7 +3367,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3379,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[44]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3392,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{44}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestoreSnapshotResponse) GetArchive() *Archive {
@@ -3150,7 +3437,7 @@ type RestoreChange struct {
 
 func (x *RestoreChange) Reset() {
 	*x = RestoreChange{}
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3449,7 @@ func (x *RestoreChange) String() string {
 func (*RestoreChange) ProtoMessage() {}
 
 func (x *RestoreChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_clusterpb_cluster_proto_msgTypes[45]
+	mi := &file_api_clusterpb_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3462,7 @@ func (x *RestoreChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChange.ProtoReflect.Descriptor instead.
 func (*RestoreChange) Descriptor() ([]byte, []int) {
-	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{45}
+	return file_api_clusterpb_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestoreChange) GetAction() string {
@@ -3217,7 +3504,7 @@ var File_api_clusterpb_cluster_proto protoreflect.FileDescriptor
 
 const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/clusterpb/cluster.proto\x12\x10waypoint.cluster\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x05\n" +
+	"\x1bapi/clusterpb/cluster.proto\x12\x10waypoint.cluster\x1a\x13api/apppb/app.proto\x1a\x19api/policypb/policy.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf0\x05\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3239,7 +3526,17 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\bdns_addr\x18\x0f \x01(\tR\adnsAddr\x12'\n" +
 	"\fpublic_addrs\x18\x10 \x03(\tB\x04\x80\xe1\x18\x04R\vpublicAddrs\x12:\n" +
 	"\vurl_down_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\turlDownAt\x12@\n" +
-	"\fdns_provider\x18\x12 \x01(\v2\x1d.waypoint.cluster.DNSProviderR\vdnsProvider\"=\n" +
+	"\fdns_provider\x18\x12 \x01(\v2\x1d.waypoint.cluster.DNSProviderR\vdnsProvider\x12C\n" +
+	"\tprobation\x18\x13 \x01(\v2\x1b.waypoint.cluster.ProbationB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\tprobation\"\xf5\x01\n" +
+	"\tProbation\x12\x18\n" +
+	"\arelease\x18\x01 \x01(\tR\arelease\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12,\n" +
+	"\x0eknown_problems\x18\x03 \x03(\x06B\x05\x80\xe1\x18\xf4\x03R\rknownProblems\x12\x12\n" +
+	"\x04held\x18\x04 \x01(\bR\x04held\x12:\n" +
+	"\vheld_set_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldSetAt\x12\x1e\n" +
+	"\n" +
+	"finalizing\x18\x06 \x01(\bR\n" +
+	"finalizing\"=\n" +
 	"\vDNSProvider\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\x05names\x18\x02 \x03(\tB\x04\x80\xe1\x182R\x05names\"\xbb\x03\n" +
@@ -3438,7 +3735,17 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"x\n" +
 	"\x16TransferLeaderResponse\x12.\n" +
 	"\x06leader\x18\x01 \x01(\v2\x16.waypoint.cluster.NodeR\x06leader\x12.\n" +
-	"\x06former\x18\x02 \x01(\v2\x16.waypoint.cluster.NodeR\x06former\"*\n" +
+	"\x06former\x18\x02 \x01(\v2\x16.waypoint.cluster.NodeR\x06former\",\n" +
+	"\x12HoldUpgradeRequest\x12\x16\n" +
+	"\x06cancel\x18\x01 \x01(\bR\x06cancel\"d\n" +
+	"\x13HoldUpgradeResponse\x12\x18\n" +
+	"\arelease\x18\x01 \x01(\tR\arelease\x123\n" +
+	"\aends_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06endsAt\"\x18\n" +
+	"\x16FinalizeUpgradeRequest\"\x81\x01\n" +
+	"\x17FinalizeUpgradeResponse\x12\x18\n" +
+	"\arelease\x18\x01 \x01(\tR\arelease\x12.\n" +
+	"\x13active_node_version\x18\x02 \x01(\rR\x11activeNodeVersion\x12\x1c\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchanged\"*\n" +
 	"\x12AcceptClockRequest\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\bR\x05check\"\x9c\x01\n" +
 	"\x13AcceptClockResponse\x12=\n" +
@@ -3471,7 +3778,7 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12#\n" +
 	"\x03app\x18\x04 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail2\xd7\v\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail2\xb9\r\n" +
 	"\aCluster\x12]\n" +
 	"\aMembers\x12 .waypoint.cluster.MembersRequest\x1a!.waypoint.cluster.MembersResponse\"\r\xea\xe0\x18\t\n" +
 	"\x01\x02\x10\x02\x18\x01(\x01\x12c\n" +
@@ -3500,7 +3807,11 @@ const file_api_clusterpb_cluster_proto_rawDesc = "" +
 	"\x0eTransferLeader\x12'.waypoint.cluster.TransferLeaderRequest\x1a(.waypoint.cluster.TransferLeaderResponse\"\v\xea\xe0\x18\a\n" +
 	"\x01\x02\x10\x02(\x05\x12g\n" +
 	"\vAcceptClock\x12$.waypoint.cluster.AcceptClockRequest\x1a%.waypoint.cluster.AcceptClockResponse\"\v\xea\xe0\x18\a\n" +
-	"\x01\x02\x10\x02(\x05\x12P\n" +
+	"\x01\x02\x10\x02(\x05\x12i\n" +
+	"\vHoldUpgrade\x12$.waypoint.cluster.HoldUpgradeRequest\x1a%.waypoint.cluster.HoldUpgradeResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02(\x050\x02\x12u\n" +
+	"\x0fFinalizeUpgrade\x12(.waypoint.cluster.FinalizeUpgradeRequest\x1a).waypoint.cluster.FinalizeUpgradeResponse\"\r\xea\xe0\x18\t\n" +
+	"\x01\x02\x10\x02(\x050\x02\x12P\n" +
 	"\x04Join\x12\x1d.waypoint.cluster.JoinRequest\x1a\x1e.waypoint.cluster.JoinResponse\"\t\xea\xe0\x18\x05\n" +
 	"\x01\x01\x10\x04B\x1d\xf0\xe0\x18\x80\x02Z\x16waypoint/api/clusterpbb\x06proto3"
 
@@ -3517,153 +3828,166 @@ func file_api_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_api_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_api_clusterpb_cluster_proto_goTypes = []any{
 	(Authority_State)(0),             // 0: waypoint.cluster.Authority.State
 	(*Node)(nil),                     // 1: waypoint.cluster.Node
-	(*DNSProvider)(nil),              // 2: waypoint.cluster.DNSProvider
-	(*Member)(nil),                   // 3: waypoint.cluster.Member
-	(*Health)(nil),                   // 4: waypoint.cluster.Health
-	(*LogStatus)(nil),                // 5: waypoint.cluster.LogStatus
-	(*LogHistoryStatus)(nil),         // 6: waypoint.cluster.LogHistoryStatus
-	(*LogDrainStatus)(nil),           // 7: waypoint.cluster.LogDrainStatus
-	(*ArchiveStatus)(nil),            // 8: waypoint.cluster.ArchiveStatus
-	(*MembersRequest)(nil),           // 9: waypoint.cluster.MembersRequest
-	(*MembersResponse)(nil),          // 10: waypoint.cluster.MembersResponse
-	(*Peer)(nil),                     // 11: waypoint.cluster.Peer
-	(*RaftPeersRequest)(nil),         // 12: waypoint.cluster.RaftPeersRequest
-	(*RaftPeersResponse)(nil),        // 13: waypoint.cluster.RaftPeersResponse
-	(*CreateJoinTokenRequest)(nil),   // 14: waypoint.cluster.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),  // 15: waypoint.cluster.CreateJoinTokenResponse
-	(*JoinRequest)(nil),              // 16: waypoint.cluster.JoinRequest
-	(*JoinResponse)(nil),             // 17: waypoint.cluster.JoinResponse
-	(*RemoveNodeRequest)(nil),        // 18: waypoint.cluster.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 19: waypoint.cluster.RemoveNodeResponse
-	(*ComponentsRequest)(nil),        // 20: waypoint.cluster.ComponentsRequest
-	(*ComponentsResponse)(nil),       // 21: waypoint.cluster.ComponentsResponse
-	(*Runners)(nil),                  // 22: waypoint.cluster.Runners
-	(*Instances)(nil),                // 23: waypoint.cluster.Instances
-	(*CommandLine)(nil),              // 24: waypoint.cluster.CommandLine
-	(*CallRecord)(nil),               // 25: waypoint.cluster.CallRecord
-	(*ListAuthoritiesRequest)(nil),   // 26: waypoint.cluster.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),  // 27: waypoint.cluster.ListAuthoritiesResponse
-	(*Authority)(nil),                // 28: waypoint.cluster.Authority
-	(*NodeAuthority)(nil),            // 29: waypoint.cluster.NodeAuthority
-	(*ReplaceAuthorityRequest)(nil),  // 30: waypoint.cluster.ReplaceAuthorityRequest
-	(*ReplaceAuthorityResponse)(nil), // 31: waypoint.cluster.ReplaceAuthorityResponse
-	(*DrainRequest)(nil),             // 32: waypoint.cluster.DrainRequest
-	(*DrainResponse)(nil),            // 33: waypoint.cluster.DrainResponse
-	(*DrainStatusRequest)(nil),       // 34: waypoint.cluster.DrainStatusRequest
-	(*DrainStatusResponse)(nil),      // 35: waypoint.cluster.DrainStatusResponse
-	(*UserStream)(nil),               // 36: waypoint.cluster.UserStream
-	(*TransferLeaderRequest)(nil),    // 37: waypoint.cluster.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),   // 38: waypoint.cluster.TransferLeaderResponse
-	(*AcceptClockRequest)(nil),       // 39: waypoint.cluster.AcceptClockRequest
-	(*AcceptClockResponse)(nil),      // 40: waypoint.cluster.AcceptClockResponse
-	(*Archive)(nil),                  // 41: waypoint.cluster.Archive
-	(*SaveSnapshotRequest)(nil),      // 42: waypoint.cluster.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),     // 43: waypoint.cluster.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),   // 44: waypoint.cluster.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),  // 45: waypoint.cluster.RestoreSnapshotResponse
-	(*RestoreChange)(nil),            // 46: waypoint.cluster.RestoreChange
-	(*versionpb.Build)(nil),          // 47: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil),    // 48: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 49: google.protobuf.Duration
-	(*apppb.Ref)(nil),                // 50: waypoint.app.Ref
+	(*Probation)(nil),                // 2: waypoint.cluster.Probation
+	(*DNSProvider)(nil),              // 3: waypoint.cluster.DNSProvider
+	(*Member)(nil),                   // 4: waypoint.cluster.Member
+	(*Health)(nil),                   // 5: waypoint.cluster.Health
+	(*LogStatus)(nil),                // 6: waypoint.cluster.LogStatus
+	(*LogHistoryStatus)(nil),         // 7: waypoint.cluster.LogHistoryStatus
+	(*LogDrainStatus)(nil),           // 8: waypoint.cluster.LogDrainStatus
+	(*ArchiveStatus)(nil),            // 9: waypoint.cluster.ArchiveStatus
+	(*MembersRequest)(nil),           // 10: waypoint.cluster.MembersRequest
+	(*MembersResponse)(nil),          // 11: waypoint.cluster.MembersResponse
+	(*Peer)(nil),                     // 12: waypoint.cluster.Peer
+	(*RaftPeersRequest)(nil),         // 13: waypoint.cluster.RaftPeersRequest
+	(*RaftPeersResponse)(nil),        // 14: waypoint.cluster.RaftPeersResponse
+	(*CreateJoinTokenRequest)(nil),   // 15: waypoint.cluster.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),  // 16: waypoint.cluster.CreateJoinTokenResponse
+	(*JoinRequest)(nil),              // 17: waypoint.cluster.JoinRequest
+	(*JoinResponse)(nil),             // 18: waypoint.cluster.JoinResponse
+	(*RemoveNodeRequest)(nil),        // 19: waypoint.cluster.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 20: waypoint.cluster.RemoveNodeResponse
+	(*ComponentsRequest)(nil),        // 21: waypoint.cluster.ComponentsRequest
+	(*ComponentsResponse)(nil),       // 22: waypoint.cluster.ComponentsResponse
+	(*Runners)(nil),                  // 23: waypoint.cluster.Runners
+	(*Instances)(nil),                // 24: waypoint.cluster.Instances
+	(*CommandLine)(nil),              // 25: waypoint.cluster.CommandLine
+	(*CallRecord)(nil),               // 26: waypoint.cluster.CallRecord
+	(*ListAuthoritiesRequest)(nil),   // 27: waypoint.cluster.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),  // 28: waypoint.cluster.ListAuthoritiesResponse
+	(*Authority)(nil),                // 29: waypoint.cluster.Authority
+	(*NodeAuthority)(nil),            // 30: waypoint.cluster.NodeAuthority
+	(*ReplaceAuthorityRequest)(nil),  // 31: waypoint.cluster.ReplaceAuthorityRequest
+	(*ReplaceAuthorityResponse)(nil), // 32: waypoint.cluster.ReplaceAuthorityResponse
+	(*DrainRequest)(nil),             // 33: waypoint.cluster.DrainRequest
+	(*DrainResponse)(nil),            // 34: waypoint.cluster.DrainResponse
+	(*DrainStatusRequest)(nil),       // 35: waypoint.cluster.DrainStatusRequest
+	(*DrainStatusResponse)(nil),      // 36: waypoint.cluster.DrainStatusResponse
+	(*UserStream)(nil),               // 37: waypoint.cluster.UserStream
+	(*TransferLeaderRequest)(nil),    // 38: waypoint.cluster.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),   // 39: waypoint.cluster.TransferLeaderResponse
+	(*HoldUpgradeRequest)(nil),       // 40: waypoint.cluster.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),      // 41: waypoint.cluster.HoldUpgradeResponse
+	(*FinalizeUpgradeRequest)(nil),   // 42: waypoint.cluster.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),  // 43: waypoint.cluster.FinalizeUpgradeResponse
+	(*AcceptClockRequest)(nil),       // 44: waypoint.cluster.AcceptClockRequest
+	(*AcceptClockResponse)(nil),      // 45: waypoint.cluster.AcceptClockResponse
+	(*Archive)(nil),                  // 46: waypoint.cluster.Archive
+	(*SaveSnapshotRequest)(nil),      // 47: waypoint.cluster.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),     // 48: waypoint.cluster.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),   // 49: waypoint.cluster.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),  // 50: waypoint.cluster.RestoreSnapshotResponse
+	(*RestoreChange)(nil),            // 51: waypoint.cluster.RestoreChange
+	(*versionpb.Build)(nil),          // 52: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil),    // 53: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 54: google.protobuf.Duration
+	(*apppb.Ref)(nil),                // 55: waypoint.app.Ref
 }
 var file_api_clusterpb_cluster_proto_depIdxs = []int32{
-	47, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
-	48, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
-	48, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
-	48, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
-	48, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
-	2,  // 5: waypoint.cluster.Node.dns_provider:type_name -> waypoint.cluster.DNSProvider
-	1,  // 6: waypoint.cluster.Member.node:type_name -> waypoint.cluster.Node
-	4,  // 7: waypoint.cluster.Member.health:type_name -> waypoint.cluster.Health
-	8,  // 8: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
-	5,  // 9: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
-	6,  // 10: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
-	7,  // 11: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
-	48, // 12: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
-	48, // 13: waypoint.cluster.LogHistoryStatus.shortened_at:type_name -> google.protobuf.Timestamp
-	49, // 14: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
-	48, // 15: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
-	3,  // 16: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
-	4,  // 17: waypoint.cluster.Peer.health:type_name -> waypoint.cluster.Health
-	11, // 18: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
-	49, // 19: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	48, // 20: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	1,  // 21: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
-	1,  // 22: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
-	1,  // 23: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
-	3,  // 24: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
-	22, // 25: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
-	23, // 26: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
-	24, // 27: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
-	25, // 28: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	47, // 29: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
-	50, // 30: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
-	47, // 31: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
-	47, // 32: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
-	48, // 33: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
-	48, // 34: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
-	28, // 35: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
-	29, // 36: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
-	25, // 37: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
-	0,  // 38: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
-	48, // 39: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
-	23, // 40: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
-	24, // 41: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
-	1,  // 42: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
-	1,  // 43: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
-	23, // 44: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
-	36, // 45: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	49, // 46: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
-	48, // 47: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
-	1,  // 48: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
-	1,  // 49: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
-	48, // 50: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
-	48, // 51: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
-	48, // 52: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
-	47, // 53: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
-	1,  // 54: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
-	41, // 55: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
-	48, // 56: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
-	46, // 57: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
-	50, // 58: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
-	9,  // 59: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
-	12, // 60: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
-	14, // 61: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
-	18, // 62: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
-	26, // 63: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
-	30, // 64: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
-	20, // 65: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
-	32, // 66: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
-	34, // 67: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
-	42, // 68: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
-	44, // 69: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
-	37, // 70: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
-	39, // 71: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	16, // 72: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
-	10, // 73: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
-	13, // 74: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
-	15, // 75: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
-	19, // 76: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
-	27, // 77: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
-	31, // 78: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
-	21, // 79: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
-	33, // 80: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
-	35, // 81: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
-	43, // 82: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
-	45, // 83: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
-	38, // 84: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
-	40, // 85: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	17, // 86: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
-	73, // [73:87] is the sub-list for method output_type
-	59, // [59:73] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	52, // 0: waypoint.cluster.Node.build:type_name -> waypoint.version.Build
+	53, // 1: waypoint.cluster.Node.joined_at:type_name -> google.protobuf.Timestamp
+	53, // 2: waypoint.cluster.Node.booted_at:type_name -> google.protobuf.Timestamp
+	53, // 3: waypoint.cluster.Node.drained_at:type_name -> google.protobuf.Timestamp
+	53, // 4: waypoint.cluster.Node.url_down_at:type_name -> google.protobuf.Timestamp
+	3,  // 5: waypoint.cluster.Node.dns_provider:type_name -> waypoint.cluster.DNSProvider
+	2,  // 6: waypoint.cluster.Node.probation:type_name -> waypoint.cluster.Probation
+	53, // 7: waypoint.cluster.Probation.since:type_name -> google.protobuf.Timestamp
+	53, // 8: waypoint.cluster.Probation.held_set_at:type_name -> google.protobuf.Timestamp
+	1,  // 9: waypoint.cluster.Member.node:type_name -> waypoint.cluster.Node
+	5,  // 10: waypoint.cluster.Member.health:type_name -> waypoint.cluster.Health
+	9,  // 11: waypoint.cluster.Member.archives:type_name -> waypoint.cluster.ArchiveStatus
+	6,  // 12: waypoint.cluster.Member.logs:type_name -> waypoint.cluster.LogStatus
+	7,  // 13: waypoint.cluster.LogStatus.history:type_name -> waypoint.cluster.LogHistoryStatus
+	8,  // 14: waypoint.cluster.LogStatus.drains:type_name -> waypoint.cluster.LogDrainStatus
+	53, // 15: waypoint.cluster.LogHistoryStatus.oldest:type_name -> google.protobuf.Timestamp
+	53, // 16: waypoint.cluster.LogHistoryStatus.shortened_at:type_name -> google.protobuf.Timestamp
+	54, // 17: waypoint.cluster.ArchiveStatus.every:type_name -> google.protobuf.Duration
+	53, // 18: waypoint.cluster.ArchiveStatus.completed_at:type_name -> google.protobuf.Timestamp
+	4,  // 19: waypoint.cluster.MembersResponse.members:type_name -> waypoint.cluster.Member
+	5,  // 20: waypoint.cluster.Peer.health:type_name -> waypoint.cluster.Health
+	12, // 21: waypoint.cluster.RaftPeersResponse.peers:type_name -> waypoint.cluster.Peer
+	54, // 22: waypoint.cluster.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	53, // 23: waypoint.cluster.CreateJoinTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	1,  // 24: waypoint.cluster.JoinRequest.node:type_name -> waypoint.cluster.Node
+	1,  // 25: waypoint.cluster.JoinResponse.nodes:type_name -> waypoint.cluster.Node
+	1,  // 26: waypoint.cluster.RemoveNodeResponse.node:type_name -> waypoint.cluster.Node
+	4,  // 27: waypoint.cluster.ComponentsResponse.members:type_name -> waypoint.cluster.Member
+	23, // 28: waypoint.cluster.ComponentsResponse.runners:type_name -> waypoint.cluster.Runners
+	24, // 29: waypoint.cluster.ComponentsResponse.instances:type_name -> waypoint.cluster.Instances
+	25, // 30: waypoint.cluster.ComponentsResponse.command_lines:type_name -> waypoint.cluster.CommandLine
+	26, // 31: waypoint.cluster.ComponentsResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	52, // 32: waypoint.cluster.Runners.build:type_name -> waypoint.version.Build
+	55, // 33: waypoint.cluster.Instances.app:type_name -> waypoint.app.Ref
+	52, // 34: waypoint.cluster.Instances.build:type_name -> waypoint.version.Build
+	52, // 35: waypoint.cluster.CommandLine.build:type_name -> waypoint.version.Build
+	53, // 36: waypoint.cluster.CommandLine.last_seen:type_name -> google.protobuf.Timestamp
+	53, // 37: waypoint.cluster.CallRecord.since:type_name -> google.protobuf.Timestamp
+	29, // 38: waypoint.cluster.ListAuthoritiesResponse.authorities:type_name -> waypoint.cluster.Authority
+	30, // 39: waypoint.cluster.ListAuthoritiesResponse.nodes:type_name -> waypoint.cluster.NodeAuthority
+	26, // 40: waypoint.cluster.ListAuthoritiesResponse.call_records:type_name -> waypoint.cluster.CallRecord
+	0,  // 41: waypoint.cluster.Authority.state:type_name -> waypoint.cluster.Authority.State
+	53, // 42: waypoint.cluster.Authority.since:type_name -> google.protobuf.Timestamp
+	24, // 43: waypoint.cluster.Authority.deployments:type_name -> waypoint.cluster.Instances
+	25, // 44: waypoint.cluster.Authority.users:type_name -> waypoint.cluster.CommandLine
+	1,  // 45: waypoint.cluster.DrainResponse.node:type_name -> waypoint.cluster.Node
+	1,  // 46: waypoint.cluster.DrainStatusResponse.node:type_name -> waypoint.cluster.Node
+	24, // 47: waypoint.cluster.DrainStatusResponse.connected:type_name -> waypoint.cluster.Instances
+	37, // 48: waypoint.cluster.DrainStatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	54, // 49: waypoint.cluster.DrainStatusResponse.dns_wait:type_name -> google.protobuf.Duration
+	53, // 50: waypoint.cluster.UserStream.opened_at:type_name -> google.protobuf.Timestamp
+	1,  // 51: waypoint.cluster.TransferLeaderResponse.leader:type_name -> waypoint.cluster.Node
+	1,  // 52: waypoint.cluster.TransferLeaderResponse.former:type_name -> waypoint.cluster.Node
+	53, // 53: waypoint.cluster.HoldUpgradeResponse.ends_at:type_name -> google.protobuf.Timestamp
+	53, // 54: waypoint.cluster.AcceptClockResponse.cluster_time:type_name -> google.protobuf.Timestamp
+	53, // 55: waypoint.cluster.AcceptClockResponse.clocks:type_name -> google.protobuf.Timestamp
+	53, // 56: waypoint.cluster.Archive.time:type_name -> google.protobuf.Timestamp
+	52, // 57: waypoint.cluster.Archive.build:type_name -> waypoint.version.Build
+	1,  // 58: waypoint.cluster.Archive.members:type_name -> waypoint.cluster.Node
+	46, // 59: waypoint.cluster.RestoreSnapshotResponse.archive:type_name -> waypoint.cluster.Archive
+	53, // 60: waypoint.cluster.RestoreSnapshotResponse.time:type_name -> google.protobuf.Timestamp
+	51, // 61: waypoint.cluster.RestoreSnapshotResponse.changes:type_name -> waypoint.cluster.RestoreChange
+	55, // 62: waypoint.cluster.RestoreChange.app:type_name -> waypoint.app.Ref
+	10, // 63: waypoint.cluster.Cluster.Members:input_type -> waypoint.cluster.MembersRequest
+	13, // 64: waypoint.cluster.Cluster.RaftPeers:input_type -> waypoint.cluster.RaftPeersRequest
+	15, // 65: waypoint.cluster.Cluster.CreateJoinToken:input_type -> waypoint.cluster.CreateJoinTokenRequest
+	19, // 66: waypoint.cluster.Cluster.RemoveNode:input_type -> waypoint.cluster.RemoveNodeRequest
+	27, // 67: waypoint.cluster.Cluster.ListAuthorities:input_type -> waypoint.cluster.ListAuthoritiesRequest
+	31, // 68: waypoint.cluster.Cluster.ReplaceAuthority:input_type -> waypoint.cluster.ReplaceAuthorityRequest
+	21, // 69: waypoint.cluster.Cluster.Components:input_type -> waypoint.cluster.ComponentsRequest
+	33, // 70: waypoint.cluster.Cluster.Drain:input_type -> waypoint.cluster.DrainRequest
+	35, // 71: waypoint.cluster.Cluster.DrainStatus:input_type -> waypoint.cluster.DrainStatusRequest
+	47, // 72: waypoint.cluster.Cluster.SaveSnapshot:input_type -> waypoint.cluster.SaveSnapshotRequest
+	49, // 73: waypoint.cluster.Cluster.RestoreSnapshot:input_type -> waypoint.cluster.RestoreSnapshotRequest
+	38, // 74: waypoint.cluster.Cluster.TransferLeader:input_type -> waypoint.cluster.TransferLeaderRequest
+	44, // 75: waypoint.cluster.Cluster.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	40, // 76: waypoint.cluster.Cluster.HoldUpgrade:input_type -> waypoint.cluster.HoldUpgradeRequest
+	42, // 77: waypoint.cluster.Cluster.FinalizeUpgrade:input_type -> waypoint.cluster.FinalizeUpgradeRequest
+	17, // 78: waypoint.cluster.Cluster.Join:input_type -> waypoint.cluster.JoinRequest
+	11, // 79: waypoint.cluster.Cluster.Members:output_type -> waypoint.cluster.MembersResponse
+	14, // 80: waypoint.cluster.Cluster.RaftPeers:output_type -> waypoint.cluster.RaftPeersResponse
+	16, // 81: waypoint.cluster.Cluster.CreateJoinToken:output_type -> waypoint.cluster.CreateJoinTokenResponse
+	20, // 82: waypoint.cluster.Cluster.RemoveNode:output_type -> waypoint.cluster.RemoveNodeResponse
+	28, // 83: waypoint.cluster.Cluster.ListAuthorities:output_type -> waypoint.cluster.ListAuthoritiesResponse
+	32, // 84: waypoint.cluster.Cluster.ReplaceAuthority:output_type -> waypoint.cluster.ReplaceAuthorityResponse
+	22, // 85: waypoint.cluster.Cluster.Components:output_type -> waypoint.cluster.ComponentsResponse
+	34, // 86: waypoint.cluster.Cluster.Drain:output_type -> waypoint.cluster.DrainResponse
+	36, // 87: waypoint.cluster.Cluster.DrainStatus:output_type -> waypoint.cluster.DrainStatusResponse
+	48, // 88: waypoint.cluster.Cluster.SaveSnapshot:output_type -> waypoint.cluster.SaveSnapshotResponse
+	50, // 89: waypoint.cluster.Cluster.RestoreSnapshot:output_type -> waypoint.cluster.RestoreSnapshotResponse
+	39, // 90: waypoint.cluster.Cluster.TransferLeader:output_type -> waypoint.cluster.TransferLeaderResponse
+	45, // 91: waypoint.cluster.Cluster.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	41, // 92: waypoint.cluster.Cluster.HoldUpgrade:output_type -> waypoint.cluster.HoldUpgradeResponse
+	43, // 93: waypoint.cluster.Cluster.FinalizeUpgrade:output_type -> waypoint.cluster.FinalizeUpgradeResponse
+	18, // 94: waypoint.cluster.Cluster.Join:output_type -> waypoint.cluster.JoinResponse
+	79, // [79:95] is the sub-list for method output_type
+	63, // [63:79] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_api_clusterpb_cluster_proto_init() }
@@ -3671,15 +3995,15 @@ func file_api_clusterpb_cluster_proto_init() {
 	if File_api_clusterpb_cluster_proto != nil {
 		return
 	}
-	file_api_clusterpb_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_api_clusterpb_cluster_proto_msgTypes[12].OneofWrappers = []any{}
+	file_api_clusterpb_cluster_proto_msgTypes[10].OneofWrappers = []any{}
+	file_api_clusterpb_cluster_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_clusterpb_cluster_proto_rawDesc), len(file_api_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   46,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

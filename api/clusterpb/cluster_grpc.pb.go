@@ -34,6 +34,8 @@ const (
 	Cluster_RestoreSnapshot_FullMethodName  = "/waypoint.cluster.Cluster/RestoreSnapshot"
 	Cluster_TransferLeader_FullMethodName   = "/waypoint.cluster.Cluster/TransferLeader"
 	Cluster_AcceptClock_FullMethodName      = "/waypoint.cluster.Cluster/AcceptClock"
+	Cluster_HoldUpgrade_FullMethodName      = "/waypoint.cluster.Cluster/HoldUpgrade"
+	Cluster_FinalizeUpgrade_FullMethodName  = "/waypoint.cluster.Cluster/FinalizeUpgrade"
 	Cluster_Join_FullMethodName             = "/waypoint.cluster.Cluster/Join"
 )
 
@@ -66,6 +68,10 @@ type ClusterClient interface {
 	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 	// AcceptClock sets the cluster's time to that of most clocks if it does not follow them.
 	AcceptClock(ctx context.Context, in *AcceptClockRequest, opts ...grpc.CallOption) (*AcceptClockResponse, error)
+	// HoldUpgrade keeps a release on probation until an admin finalizes the upgrade.
+	HoldUpgrade(ctx context.Context, in *HoldUpgradeRequest, opts ...grpc.CallOption) (*HoldUpgradeResponse, error)
+	// FinalizeUpgrade ends the probation of a release. Afterward, servers cannot return to the previous one.
+	FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 }
 
@@ -219,6 +225,26 @@ func (c *clusterClient) AcceptClock(ctx context.Context, in *AcceptClockRequest,
 	return out, nil
 }
 
+func (c *clusterClient) HoldUpgrade(ctx context.Context, in *HoldUpgradeRequest, opts ...grpc.CallOption) (*HoldUpgradeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldUpgradeResponse)
+	err := c.cc.Invoke(ctx, Cluster_HoldUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinalizeUpgradeResponse)
+	err := c.cc.Invoke(ctx, Cluster_FinalizeUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinResponse)
@@ -258,6 +284,10 @@ type ClusterServer interface {
 	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	// AcceptClock sets the cluster's time to that of most clocks if it does not follow them.
 	AcceptClock(context.Context, *AcceptClockRequest) (*AcceptClockResponse, error)
+	// HoldUpgrade keeps a release on probation until an admin finalizes the upgrade.
+	HoldUpgrade(context.Context, *HoldUpgradeRequest) (*HoldUpgradeResponse, error)
+	// FinalizeUpgrade ends the probation of a release. Afterward, servers cannot return to the previous one.
+	FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error)
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
@@ -307,6 +337,12 @@ func (UnimplementedClusterServer) TransferLeader(context.Context, *TransferLeade
 }
 func (UnimplementedClusterServer) AcceptClock(context.Context, *AcceptClockRequest) (*AcceptClockResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AcceptClock not implemented")
+}
+func (UnimplementedClusterServer) HoldUpgrade(context.Context, *HoldUpgradeRequest) (*HoldUpgradeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldUpgrade not implemented")
+}
+func (UnimplementedClusterServer) FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinalizeUpgrade not implemented")
 }
 func (UnimplementedClusterServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
@@ -548,6 +584,42 @@ func _Cluster_AcceptClock_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_HoldUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldUpgradeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).HoldUpgrade(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_HoldUpgrade_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).HoldUpgrade(ctx, req.(*HoldUpgradeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_FinalizeUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinalizeUpgradeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).FinalizeUpgrade(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_FinalizeUpgrade_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).FinalizeUpgrade(ctx, req.(*FinalizeUpgradeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_Join_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JoinRequest)
 	if err := dec(in); err != nil {
@@ -616,6 +688,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AcceptClock",
 			Handler:    _Cluster_AcceptClock_Handler,
+		},
+		{
+			MethodName: "HoldUpgrade",
+			Handler:    _Cluster_HoldUpgrade_Handler,
+		},
+		{
+			MethodName: "FinalizeUpgrade",
+			Handler:    _Cluster_FinalizeUpgrade_Handler,
 		},
 		{
 			MethodName: "Join",

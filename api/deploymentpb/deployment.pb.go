@@ -605,6 +605,7 @@ const (
 	Advice_ACTION_RESUME_MACHINE      Advice_Action = 28
 	Advice_ACTION_RESUME_SERVER       Advice_Action = 29
 	Advice_ACTION_ACCEPT_CLOCK        Advice_Action = 30
+	Advice_ACTION_FINALIZE_UPGRADE    Advice_Action = 31
 )
 
 // Enum value maps for Advice_Action.
@@ -641,6 +642,7 @@ var (
 		28: "ACTION_RESUME_MACHINE",
 		29: "ACTION_RESUME_SERVER",
 		30: "ACTION_ACCEPT_CLOCK",
+		31: "ACTION_FINALIZE_UPGRADE",
 	}
 	Advice_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED":         0,
@@ -674,6 +676,7 @@ var (
 		"ACTION_RESUME_MACHINE":      28,
 		"ACTION_RESUME_SERVER":       29,
 		"ACTION_ACCEPT_CLOCK":        30,
+		"ACTION_FINALIZE_UPGRADE":    31,
 	}
 )
 
@@ -7582,13 +7585,13 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_FAILURE\x10\x02\x12\x13\n" +
-	"\x0fSEVERITY_OUTAGE\x10\x03\"\xde\a\n" +
+	"\x0fSEVERITY_OUTAGE\x10\x03\"\x81\b\n" +
 	"\x06Advice\x12<\n" +
 	"\aactions\x18\x01 \x03(\x0e2\".waypoint.deployment.Advice.ActionR\aactions\x126\n" +
 	"\asubject\x18\x02 \x01(\v2\x1c.waypoint.deployment.SubjectR\asubject\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\tR\x04note\x12\x18\n" +
 	"\acommand\x18\x04 \x01(\tR\acommand\x12\x18\n" +
-	"\amachine\x18\x05 \x01(\tR\amachine\"\x95\x06\n" +
+	"\amachine\x18\x05 \x01(\tR\amachine\"\xb8\x06\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eACTION_INSPECT\x10\x01\x12\x14\n" +
@@ -7621,7 +7624,8 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\x15ACTION_REBOOT_MACHINE\x10\x1b\x12\x19\n" +
 	"\x15ACTION_RESUME_MACHINE\x10\x1c\x12\x18\n" +
 	"\x14ACTION_RESUME_SERVER\x10\x1d\x12\x17\n" +
-	"\x13ACTION_ACCEPT_CLOCK\x10\x1e\"V\n" +
+	"\x13ACTION_ACCEPT_CLOCK\x10\x1e\x12!\n" +
+	"\x17ACTION_FINALIZE_UPGRADE\x10\x1f\x1a\x04\x98\xe1\x18\x02\"V\n" +
 	"\aSubject\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12#\n" +
 	"\x03app\x18\x02 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +

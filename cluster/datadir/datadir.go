@@ -76,7 +76,8 @@ type Node struct {
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
 	Name      string `json:"name"`
-	// Release is the release that ran the node last. It is empty before the first start.
+	// Release is the oldest release that may open the data, with any patch. A release that is on probation leaves it
+	// as it is, so it can be empty.
 	Release string `json:"release,omitempty"`
 	// Epoch is the epoch of the state when the node was made. The current epoch is in the state.
 	Epoch string `json:"epoch,omitempty"`
@@ -289,7 +290,7 @@ func (d *Dir) Save(m *Material) error {
 	return atomicfile.SyncDir(d.path)
 }
 
-// SetRelease records the release that runs the node.
+// SetRelease sets Node.Release.
 func (d *Dir) SetRelease(node *Node, release string) error {
 	if node.Release == release {
 		return nil

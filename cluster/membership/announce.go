@@ -9,11 +9,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
 	"waypoint/internal/pace"
+	"waypoint/protocol"
 )
 
 // announcer records this start in the cluster's state, and saves the addresses of the
@@ -44,31 +46,44 @@ func (a *announcer) announce(ctx context.Context) error {
 	// Wait until this node's row and the time are current. Apply reports errors.
 	_ = a.cfg.Consensus.ReadBarrier(ctx)
 	id := a.cfg.Self.GetId()
-	now := a.cfg.Consensus.Clock.Now()
-	row := proto.CloneOf(a.cfg.Self)
-	if old := a.cfg.Store.Read().Node(id); old != nil {
-		row.JoinedAt = old.GetJoinedAt()
+
+	// A restart must neither prolong a probation nor end a hold. The record of another release means nothing.
+	var probation *clusterpb.Probation
+	old := a.cfg.Store.Read().Node(id)
+	if protocol.CompareReleases(old.GetBuild().GetRelease(), a.cfg.Self.GetBuild().GetRelease()) == 0 {
+		probation = old.GetProbation()
 	}
-	row.BootedAt = timestamppb.New(now)
-	row.Serial = a.cfg.Identity.Certificate().Leaf.SerialNumber.Text(16)
-	request := ids.At(now)
-	_, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: request + "/0",
-		TokenId:   commandpb.NodeTokenID(id),
-		Kind:      &commandpb.Command_NodeUpsert{NodeUpsert: &commandpb.NodeUpsert{Node: row}},
-	})
-	if err != nil {
+	if err := a.upsert(ctx, probation); err != nil {
 		return err
 	}
+
 	// Instances and runners attached to earlier runs of this node are lost.
-	_, err = a.cfg.Consensus.Apply(ctx, &commandpb.Command{
-		RequestId: request + "/1",
+	_, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
+		RequestId: ids.At(a.cfg.Consensus.Clock.Now()),
 		TokenId:   commandpb.NodeTokenID(id),
 		Kind: &commandpb.Command_NodeLost{NodeLost: &commandpb.NodeLost{
 			NodeId:     id,
-			BootId:     row.GetBootId(),
+			BootId:     a.cfg.Self.GetBootId(),
 			OtherBoots: true,
 		}},
+	})
+	return err
+}
+
+// upsert writes this node's row.
+func (a *announcer) upsert(ctx context.Context, probation *clusterpb.Probation) error {
+	id := a.cfg.Self.GetId()
+	now := a.cfg.Consensus.Clock.Now()
+	row := proto.CloneOf(a.cfg.Self)
+	row.JoinedAt = a.cfg.Store.Read().Node(id).GetJoinedAt()
+	row.BootedAt = timestamppb.New(now)
+	row.Serial = a.cfg.Identity.Certificate().Leaf.SerialNumber.Text(16)
+	row.Probation = probation
+
+	_, err := a.cfg.Consensus.Apply(ctx, &commandpb.Command{
+		RequestId: ids.At(now),
+		TokenId:   commandpb.NodeTokenID(id),
+		Kind:      &commandpb.Command_NodeUpsert{NodeUpsert: &commandpb.NodeUpsert{Node: row}},
 	})
 	return err
 }

@@ -114,6 +114,11 @@ func (m *Membership) IsMember() bool {
 	}
 }
 
+// RecordProbation replaces this node's record of its release's probation. The node must be ready.
+func (m *Membership) RecordProbation(ctx context.Context, record *clusterpb.Probation) error {
+	return m.announcer.upsert(ctx, record)
+}
+
 // AwaitSearch returns when this node may lead, or when ctx ends. After a start, two nodes that
 // were lost would otherwise accept changes before they have found the recovered cluster.
 func (m *Membership) AwaitSearch(ctx context.Context) {

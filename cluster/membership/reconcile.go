@@ -17,6 +17,7 @@ import (
 	"waypoint/cluster/gossip"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/protocol"
 )
 
 const (
@@ -240,7 +241,8 @@ func awaitChange(what string, future raft.IndexFuture) error {
 }
 
 // raiseVersion raises the active version of the node protocol once every server
-// reports that it supports a higher version. From then on the commands of that version may be proposed.
+// reports that it supports a higher version, and its probation is over. From then on the commands of that version may
+// be proposed.
 func (r *reconciler) raiseVersion(
 	ctx context.Context, members map[string]*clusterpb.Node, servers map[string]raft.Server, active uint32,
 ) error {
@@ -256,6 +258,11 @@ func (r *reconciler) raiseVersion(
 	if supported <= active {
 		return nil
 	}
+
+	if protocol.OnProbation(r.cfg.Self.GetBuild(), active) && !r.areFinalizing(members) {
+		return nil
+	}
+
 	// The message comes before the command. A leader that is replaced meanwhile never learns the result,
 	// and the next leader finds nothing to do, so a later message could get lost.
 	r.cfg.Logger.Info("all servers support a newer node protocol: its commands are used from now on",
@@ -267,6 +274,19 @@ func (r *reconciler) raiseVersion(
 		return fmt.Errorf("raise node protocol to %d: %w", supported, err)
 	}
 	return nil
+}
+
+// areFinalizing reports whether all servers have shut the previous release out of their data. That release would apply
+// the log wrongly after the version has risen.
+func (r *reconciler) areFinalizing(members map[string]*clusterpb.Node) bool {
+	for _, n := range members {
+		// Until a server has announced its start, its row is about the upgrade before.
+		isCurrent := protocol.CompareReleases(n.GetBuild().GetRelease(), r.cfg.Self.GetBuild().GetRelease()) == 0
+		if !isCurrent || !n.GetProbation().GetFinalizing() {
+			return false
+		}
+	}
+	return true
 }
 
 // removeDead removes one server from Raft that is no longer a member. If there is none, it removes

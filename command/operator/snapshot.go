@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/posener/complete"
+	"google.golang.org/grpc"
 
 	"waypoint/api/clusterpb"
 	"waypoint/cluster"
@@ -44,16 +45,9 @@ func SnapshotSaveCommand() *cli.Command {
 		Run: cli.WithOneArg("FILE", func(ctx context.Context, env *cli.Env, path string) error {
 			path = env.Path(path)
 			return conn.Run(ctx, env, func(ctx context.Context, cc cli.Conn) error {
-				var saved savedArchive
-				err := atomicfile.WriteBy(path, 0o600, func(file *os.File) (err error) {
-					if err := receiveSnapshot(ctx, clusterpb.NewClusterClient(cc), file); err != nil {
-						return err
-					}
-					saved, err = openArchive(file)
-					return err
-				})
+				saved, err := saveSnapshot(ctx, cc, path)
 				if err != nil {
-					return fmt.Errorf("save snapshot: %w", err)
+					return err
 				}
 				message := output.Linef("Saved the state of cluster %s to %s (%s, entry %d).",
 					saved.about.GetClusterId(), path, amount.Bytes(saved.size), saved.about.GetIndex())
@@ -61,6 +55,26 @@ func SnapshotSaveCommand() *cli.Command {
 			})
 		}),
 	}
+}
+
+// SaveSnapshot writes an archive of the cluster's state to a file, which it replaces only by one that it has checked.
+func SaveSnapshot(ctx context.Context, cc grpc.ClientConnInterface, path string) error {
+	_, err := saveSnapshot(ctx, cc, path)
+	return err
+}
+
+func saveSnapshot(ctx context.Context, cc grpc.ClientConnInterface, path string) (saved savedArchive, _ error) {
+	err := atomicfile.WriteBy(path, 0o600, func(file *os.File) (err error) {
+		if err := receiveSnapshot(ctx, clusterpb.NewClusterClient(cc), file); err != nil {
+			return err
+		}
+		saved, err = openArchive(file)
+		return err
+	})
+	if err != nil {
+		return saved, fmt.Errorf("save snapshot: %w", err)
+	}
+	return saved, nil
 }
 
 func receiveSnapshot(ctx context.Context, client clusterpb.ClusterClient, to io.Writer) error {

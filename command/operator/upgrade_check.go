@@ -39,6 +39,8 @@ server can skip releases, and so can servers that are all stopped. What has to b
 marked with "!" and comes first. What has the verdict "upgrade after" keeps working, and should be upgraded
 after the servers. Command lines are those that have called in the last day, or since a server was started.
 
+While a release is on probation, the command says until when, and the target may be the release before it.
+
 Exit code 0: the servers can be upgraded. 1: something has to be upgraded before. 3: it cannot tell, for example
 because a server does not respond.`,
 		Examples: `waypoint operator upgrade check -target=./waypoint-new
@@ -110,6 +112,9 @@ func showAssessment(w io.Writer, env *cli.Env, a *upgrade.Assessment, reply *clu
 	text := paint[a.Result](strings.TrimSuffix(answer, "\n")) + "\n"
 	if a.Result == upgrade.Unsafe && len(a.Missing) > 0 {
 		text += reportParagraph("Besides, " + output.Escape(strings.Join(a.Missing, "; ")) + ".")
+	}
+	if a.Probation != nil {
+		text += reportParagraph(output.Escape(a.Probation.String()))
 	}
 	if _, err := fmt.Fprintf(w, "%s\n", text); err != nil {
 		return err

@@ -19,11 +19,19 @@ func (a *Assessment) conclude() {
 		if part.Kind == protocol.PartNode {
 			servers++
 		}
-		if part.Action == protocol.Upgrade {
+		if part.Action == protocol.Upgrade || part.Action == protocol.Back {
 			upgrades++
 		}
 	}
 	switch {
+	case len(blocked) > 0 && blocked[0].Kind == protocol.PartNode && blocked[0].Action == protocol.TooNew:
+		a.Result = Unsafe
+		a.Answer = fmt.Sprintf("Not possible: %s is older than release %s of server %s. "+
+			"Servers can go back by one release, until their upgrade is finalized.", a.Release, blocked[0].Release, blocked[0].Name)
+	case a.Probation != nil && protocol.CompareReleases(a.Release, a.Probation.Release) > 0:
+		a.Result = Unsafe
+		a.Answer = fmt.Sprintf("Not safe yet: the upgrade to %s must be finalized first, with %q.",
+			a.Probation.Release, protocol.FinalizeCommand)
 	case len(blocked) > 0:
 		a.Result = Unsafe
 		a.Answer = "Not safe yet: " + obstacles(blocked) + "."
@@ -34,6 +42,9 @@ func (a *Assessment) conclude() {
 		a.Result = Safe
 		running := count(servers, "server runs", "servers run")
 		a.Answer = fmt.Sprintf("Nothing to upgrade: %s already.", running+" "+a.Release)
+	case a.Back:
+		a.Result = Safe
+		a.Answer = fmt.Sprintf("Safe: %s can go back to %s, one at a time.", count(upgrades, "server", "servers"), a.Release)
 	default:
 		a.Result = Safe
 		upgradable := count(upgrades, "server", "servers")
@@ -57,6 +68,8 @@ func (c *Component) Verdict() (mark, verdict string) {
 		return "?", "not known"
 	case protocol.Upgrade:
 		return " ", "upgrade"
+	case protocol.Back:
+		return " ", "go back"
 	case protocol.Later:
 		return " ", verb + " after"
 	}

@@ -34,6 +34,8 @@ type Assessment struct {
 	Rule       string      `json:"rule"`    // which releases servers can be upgraded from, in one sentence
 	Missing    []string    `json:"missing"` // what is not known; not empty if the result is Unclear
 	Components []Component `json:"components"`
+	Probation  *Probation  `json:"probation,omitempty"` // of the release that the servers have now
+	Back       bool        `json:"back"`                // servers would go back to an older release
 }
 
 // Component is one server, or runners, entrypoints or command lines of the same build.
@@ -57,9 +59,10 @@ type Component struct {
 // way come first.
 func Assess(target *versionpb.Build, c *clusterpb.ComponentsResponse) *Assessment {
 	a := &Assessment{Release: target.GetRelease(), Rule: rule(target), Missing: missing(c), Components: components(c)}
+	a.Probation = ProbationOfMembers(c.GetMembers(), c.GetActiveNodeVersion())
 	parts := make([]protocol.Part, len(a.Components))
 	for i, part := range a.Components {
-		parts[i] = protocol.Part{Kind: part.Kind, Name: part.Name, Build: part.build}
+		parts[i] = protocol.Part{Kind: part.Kind, Name: part.Name, Build: part.build, MayGoBack: a.Probation.AllowsBack(target)}
 	}
 	for i, v := range protocol.Report(target, parts) {
 		part := &a.Components[i]
@@ -70,6 +73,7 @@ func Assess(target *versionpb.Build, c *clusterpb.ComponentsResponse) *Assessmen
 		part.Current = spoken.GetCurrent()
 		part.Action = v.Action
 		part.Advice = v.Advice
+		a.Back = a.Back || v.Action == protocol.Back
 		if v.Action == protocol.Unknown {
 			a.Missing = append(a.Missing, fmt.Sprintf("%s %s", part.subject(), v.Advice))
 		}
@@ -98,7 +102,7 @@ func rule(target *versionpb.Build) string {
 // urgency sorts actions.
 func urgency(a protocol.Action) int {
 	return slices.Index([]protocol.Action{
-		protocol.First, protocol.TooNew, protocol.Unknown, protocol.Upgrade, protocol.Later, protocol.None,
+		protocol.First, protocol.TooNew, protocol.Unknown, protocol.Upgrade, protocol.Back, protocol.Later, protocol.None,
 	}, a)
 }
 

@@ -9,10 +9,12 @@ import (
 	"waypoint/protocol"
 )
 
-// Plan is the order in which the servers are upgraded.
+// Plan is the order in which the servers are upgraded, or go back.
 type Plan struct {
 	Release string `json:"release"` // the release to upgrade to
 	Steps   []Step `json:"steps"`   // one per server that is not upgraded yet
+	// Before is what to do before the first step.
+	Before []Line `json:"before,omitempty"`
 	// Interrupts means that there is no quorum while a voter restarts, because the cluster has
 	// one server, or two that both vote.
 	Interrupts bool `json:"interrupts"`
@@ -41,9 +43,13 @@ type Line struct {
 func NewPlan(a *Assessment, c *clusterpb.ComponentsResponse) *Plan {
 	p := &Plan{Release: a.Release, Steps: []Step{}, Afterwards: []Component{}}
 	for _, m := range c.GetMembers() {
-		if a.action(m.GetNode().GetName()) == protocol.Upgrade {
+		if action := a.action(m.GetNode().GetName()); action == protocol.Upgrade || action == protocol.Back {
 			p.Steps = append(p.Steps, p.step(m, len(c.GetMembers()) > 1))
 		}
+	}
+	// Once one server has gone back, the cluster no longer finalizes the upgrade anyway.
+	if a.Back && len(a.Probation.Waiting) == 0 && !a.Probation.Held {
+		p.Before = []Line{{Command: "waypoint operator upgrade hold", Note: "so that it is not finalized meanwhile"}}
 	}
 	p.Interrupts = clusterpb.RestartInterrupts(c.GetMembers())
 	order := []string{"nonvoter", "follower", "leader"}

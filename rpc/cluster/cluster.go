@@ -68,6 +68,7 @@ type Config struct {
 	Removal    Removal
 	Leadership Leadership
 	Clock      Clock
+	Probation  Probation
 	Now        func() time.Time // the cluster's time
 	// Status describes this node.
 	Status func() *nodepb.StatusResponse

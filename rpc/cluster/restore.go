@@ -19,6 +19,7 @@ import (
 	"waypoint/internal/bulk"
 	"waypoint/internal/ids"
 	"waypoint/internal/seal"
+	"waypoint/protocol"
 	"waypoint/rpc/call"
 	"waypoint/version"
 )
@@ -135,8 +136,8 @@ func planRestore(current, snapshot *state.Tx) (*fsm.RestorePlan, error) {
 	}
 	if snapshotMeta.NodeVersion > currentMeta.NodeVersion {
 		return nil, errs.New(errs.Protocol,
-			"the snapshot needs version %d of the node protocol, and version %d is active: upgrade all servers first",
-			snapshotMeta.NodeVersion, currentMeta.NodeVersion)
+			"the snapshot needs version %d of the node protocol, and version %d is active: upgrade all servers first, and run %q",
+			snapshotMeta.NodeVersion, currentMeta.NodeVersion, protocol.FinalizeCommand)
 	}
 	return fsm.PlanRestore(current, snapshot)
 }

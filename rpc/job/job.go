@@ -88,10 +88,10 @@ func (s *Service) Submit(ctx context.Context, req *jobpb.SubmitRequest) (*jobpb.
 		return nil, err
 	}
 	if spec.GetPull() && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 10 {
-		return nil, errs.New(errs.Unimplemented, `-pull needs release 0.8 on all servers: set pull_policy to "always" instead`)
+		return nil, protocol.NeedsFinalizing("-pull")
 	}
 	if hasForkOptions(spec.GetFork()) && s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 10 {
-		return nil, errs.New(errs.Unimplemented, `this needs release 0.8 on all servers: see "waypoint operator upgrade check"`)
+		return nil, protocol.NeedsFinalizing("this")
 	}
 	// Servers before 0.8 do not store consent, and no job demands it while the cluster may have one.
 	if s.cfg.State.ReadLocal(ctx).Meta().NodeVersion < 10 {

@@ -81,6 +81,10 @@ func (d *demo) afterUpgrade(ctx context.Context) error {
 		return err
 	}
 	d.out.say("The old command line and the old entrypoints work with the new servers:")
-	_, err := d.show(ctx, "status")
+	if _, err := d.show(ctx, "status"); err != nil {
+		return err
+	}
+	d.out.say("The servers could go back for a day, unless the upgrade is finalized earlier:")
+	_, err := d.show(ctx, "operator", "upgrade", "finalize", "-auto-approve")
 	return err
 }

@@ -290,6 +290,8 @@ var admitted = map[string]string{
 	"waypoint.cluster.Cluster/RestoreSnapshot":  "user",
 	"waypoint.cluster.Cluster/TransferLeader":   "user",
 	"waypoint.cluster.Cluster/AcceptClock":      "user",
+	"waypoint.cluster.Cluster/HoldUpgrade":      "user",
+	"waypoint.cluster.Cluster/FinalizeUpgrade":  "user",
 	"waypoint.cluster.Cluster/Join":             "anonymous user runner entrypoint node",
 
 	"waypoint.loghistory.LogHistory/Copy": "node",

@@ -85,6 +85,7 @@ func rollingUpgrade(t *testing.T, r releases) {
 		must.NoError(t, shell.Echo("after "+node.Name))
 		job.finishesOnce(t, ctx, c)
 	}
+	mustRun(t, c, ctx, "operator", "upgrade", "finalize", "-auto-approve")
 	if err := harness.Until(ctx, 30*time.Second, func() error { return newProtocolUsed(c) }); err != nil {
 		t.Error(err)
 	}

@@ -5,6 +5,7 @@ package faults
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	"waypoint/test/harness"
 )
@@ -15,8 +16,8 @@ func upgrades() []fault {
 	return []fault{{name: "upgrade", begin: upgradeNode, slow: true, alone: true}}
 }
 
-// upgradeNode restarts one node with the next release. When all nodes have it, the release
-// after that one follows.
+// upgradeNode restarts one node with the next release. When all nodes have it, that upgrade is
+// finalized, and the release after it follows.
 func upgradeNode(ctx context.Context, s *injection) (healFunc, error) {
 	n := s.members()[0]
 	for _, other := range s.members() {
@@ -24,6 +25,13 @@ func upgradeNode(ctx context.Context, s *injection) (healFunc, error) {
 			n = other
 		}
 	}
+	isEven := !slices.ContainsFunc(s.members(), func(other *harness.Node) bool { return other.Bin != n.Bin })
+	if isEven {
+		if _, err := s.cluster.Run(ctx, "operator", "upgrade", "finalize", "-auto-approve"); err != nil {
+			return nil, err
+		}
+	}
+
 	bin, err := s.buildRelease(s.upgraded[n.Bin] + 1)
 	if err != nil {
 		return nil, err

@@ -249,6 +249,7 @@ func manyMethods() map[string]string {
 		"machine/btrfs.Volume":          "one place knows the directory of a volume: its live files, snapshots and asides",
 		"test/githost.exchange":         "a method for each call of the APIs that it stands in for, with the Host that it embeds",
 		"test/hosts.Lab":                "all that a test does with its machines, its laptop and its stranger",
+		"rpc/cluster.Service":           "a method for each call about the servers; each subject has its own file",
 		"rpc/machine.handlers":          "a method for each call about machines; each subject has its own file",
 		"rpc/node.Service":              "a method for each call that nodes make to each other",
 		"rpc/deployment.Service":        "a method for each call about builds, deployments, releases and instances",

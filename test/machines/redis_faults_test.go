@@ -107,6 +107,7 @@ func (r *redisTest) upgradeServers() {
 		node.Bin = binDir
 		must.NoError(r.t, node.Restart(r.ctx))
 	}
+	r.sees("is finalized", "operator", "upgrade", "finalize", "-auto-approve")
 	within(r.t, r.ctx, 3*time.Minute, func() error {
 		out, err := r.Cluster.Run(r.ctx, "database", "status", "cache")
 		if err == nil && !strings.Contains(out, "3 of 3 members") {

@@ -68,6 +68,7 @@ func TestUpgradeKeepsData(t *testing.T) {
 	site.upgradeMachines(laterReleases(t, ctx)...)
 	site.addsSupervisor()
 	site.upgradeMachines(binDir)
+	site.sees("is finalized", "operator", "upgrade", "finalize", "-auto-approve")
 	site.keepsAll("the upgrade", "newer")
 	site.restartsWithOldImage()
 	site.restoresDatabase("before-up", backedUp)

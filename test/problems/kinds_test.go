@@ -104,6 +104,7 @@ func machineExamples() map[problems.Kind]example {
 			settings.ReleaseCheck = &machinepb.ReleaseCheck{Release: "99.0.0", Url: "https://example.com/v99", InstallerSha256: "ab"}
 			put(w, settings)
 		}},
+		problems.UpgradeOnProbation: {"server/probation/", "is on probation", func(w *world) { w.beginProbation(2*day, nil) }},
 		problems.SystemOutdated: {"server/system/b/", "past its end of life", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.System = "Debian GNU/Linux -3" }) // The test's clock is in 2000.
 		}},

@@ -64,6 +64,29 @@ func TestAdviceIsAccessibleAndItsCommandsCanBeCopied(t *testing.T) {
 	}
 }
 
+func TestAProbationIsShownAndCanBeEnded(t *testing.T) {
+	answers := ordinaryCluster("[]", "null", "null")
+	answers[clusterpb.Cluster_Members_FullMethodName] = `{"activeNodeVersion": 9, "members": [{"leader": true, "suffrage": "voter",
+		"gossip": "alive", "node": {"name": "n1", "bootedAt": "@2h",
+			"build": {"release": "0.8.0", "previous": "0.7", "ranges": {"node": {"min": 9, "current": 10}}}}}]}`
+	answers[clusterpb.Cluster_HoldUpgrade_FullMethodName] = `{}`
+	answers[clusterpb.Cluster_FinalizeUpgrade_FullMethodName] = `{}`
+	b := openWith(t, answers)
+
+	b.do("open the cluster", chromedp.Navigate(b.base+"/cluster"))
+	b.shows("Release 0.8.0 is on probation: it ends at")
+	inspect(b, "probation")
+	for _, step := range [][3]string{
+		{"Hold it", "until an admin finalizes the upgrade", "Hold"},
+		{"Finalize now", "cannot go back to 0.7", "Finalize"},
+	} {
+		mouse{}.press(b, step[0])
+		b.shows(step[1])
+		mouse{}.press(b, step[2])
+		b.shows("Going back needs SSH")
+	}
+}
+
 func TestARefusedCertificateDoesNotComeBackWithItsKey(t *testing.T) {
 	b := open(t)
 	b.login(site.Token, "/cluster/certificate")

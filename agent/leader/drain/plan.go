@@ -82,7 +82,7 @@ func next(v view) steps {
 	case drain.GetPhase() == machinepb.Drain_PHASE_DRAINING:
 		return v.draining()
 	}
-	// A restart ends the drain of a server. After an upgrade or a reboot, the machine is about to resume anyway.
+	// A restart ends the drain of a server. After a reboot, the machine is about to resume, and an upgraded server drains itself.
 	lasts := drain.GetReason() == machinepb.Drain_REASON_MANUAL || drain.IsAutomatic()
 	return steps{drainServer: lasts && v.server.takesClients()}
 }

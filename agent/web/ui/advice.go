@@ -146,6 +146,7 @@ func linkInCluster(action deploymentpb.Advice_Action, s *deploymentpb.Subject) p
 		deploymentpb.Advice_ACTION_ADD_CERTIFICATE:     {"Add a certificate", "/cluster/certificate"},
 		deploymentpb.Advice_ACTION_REPLACE_AUTHORITY:   {"Replace the authority", "/cluster/authority"},
 		deploymentpb.Advice_ACTION_ACCEPT_CLOCK:        {"Accept the clocks' time", "/cluster/clock"},
+		deploymentpb.Advice_ACTION_FINALIZE_UPGRADE:    {"Finalize the upgrade", "/cluster/upgrade/finalize"},
 		deploymentpb.Advice_ACTION_PATCH:               {"Install the updates", "/cluster/patch"},
 		deploymentpb.Advice_ACTION_CANCEL_PATCH:        {"Dismiss", "/cluster/patch/cancel"},
 		deploymentpb.Advice_ACTION_SET_PATCH_WINDOW:    {"Set the patch window", "/cluster/patch/window"},

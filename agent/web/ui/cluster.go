@@ -21,6 +21,8 @@ type clusterPage struct {
 	Servers  []server
 	Runners  []runner
 	Patching *patching
+	// Probation is nil unless a release of Waypoint is on probation.
+	Probation *upgrade.Probation
 }
 
 // server is a server of the cluster.
@@ -129,6 +131,7 @@ func loadCluster(v *view) (any, error) {
 	}
 	page := &clusterPage{Quorum: quorum(members.GetMembers()), Machines: machineCards(machines, volumes, &attention{})}
 	page.Patching = newPatching(machines)
+	page.Probation = upgrade.ProbationOfMembers(members.GetMembers(), members.GetActiveNodeVersion())
 	newest := uint64(0)
 	for _, m := range members.GetMembers() {
 		newest = max(newest, m.GetAppliedIndex())

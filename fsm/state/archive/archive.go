@@ -46,7 +46,7 @@ func Write(w io.Writer, snapshot *state.Snapshot, term uint64, build *versionpb.
 		Index:       meta.Index,
 		Term:        term,
 		Time:        timestamppb.New(meta.Time),
-		Build:       build,
+		Build:       protocol.StoredAs(build, meta.NodeVersion),
 		NodeVersion: meta.NodeVersion,
 		Members:     tx.Nodes(),
 	})

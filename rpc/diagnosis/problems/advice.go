@@ -33,6 +33,7 @@ const (
 	rebootMachine     = deploymentpb.Advice_ACTION_REBOOT_MACHINE
 	resumeServer      = deploymentpb.Advice_ACTION_RESUME_SERVER
 	acceptClock       = deploymentpb.Advice_ACTION_ACCEPT_CLOCK
+	finalizeUpgrade   = deploymentpb.Advice_ACTION_FINALIZE_UPGRADE
 )
 
 // Commands that several problems advise.

@@ -138,6 +138,7 @@ func Find(in Input) *Report {
 	s.checkDomains()
 	s.checkPorts()
 	s.checkUnconfined()
+	s.checkProbation()
 	return s.Report
 }
 
