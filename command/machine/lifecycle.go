@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/jobpb"
 	"waypoint/command/cli"
+	"waypoint/command/operator"
 	"waypoint/command/output"
 	"waypoint/machine/admin/lifecycle"
 	"waypoint/machine/admin/procedure"
@@ -64,7 +65,7 @@ func (r *lifecycleRun) newSession(env *cli.Env, o *SSHOptions) *procedure.Sessio
 	r.env = env
 	config := o.Config(env)
 	return &procedure.Session{
-		Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now,
+		Cluster: r, Confirm: r.confirm, Progress: newProgress(env), Getenv: env.Getenv, Now: env.Now, Visit: procedure.VisitSite,
 		Dial: func(ctx context.Context, to string) (setup.Shell, error) { return ssh.Dial(ctx, config, to) },
 	}
 }
@@ -73,6 +74,10 @@ func (r *lifecycleRun) RunJob(ctx context.Context, spec *jobpb.Spec) error {
 	env := *r.env
 	env.Stdout = r.text()
 	return r.runJob(ctx, &env, r.Conn, spec)
+}
+
+func (r *lifecycleRun) SaveSnapshot(ctx context.Context, path string) error {
+	return operator.SaveSnapshot(ctx, r.Conn, path)
 }
 
 func (r *lifecycleRun) Redial(change func([]string) []string) error {
@@ -148,7 +153,7 @@ func (r *lifecycleRun) finish(ctx context.Context, result *procedure.Result) err
 			showResult(r.text(), result.Successor)
 		}
 	}
-	text := "\n" + output.Wrap(result.Text, "", planWidth) + todoText(result.Todos)
+	text := "\n" + wrapResult(result.Text) + todoText(result.Todos)
 	_, err := io.WriteString(output.Escaping(r.text()), text)
 	if err == nil && r.conn.JSON {
 		err = output.Value(r.env.Stdout, lifecycleOutput{Summary: result.Plan, Todo: result.Todos})
@@ -167,4 +172,17 @@ func todoText(todos []*lifecycle.Todo) (text string) {
 		text += "\n" + output.Wrap(todo.Text, "", planWidth) + "\n  " + strings.Join(todo.Commands, "\n  ") + "\n"
 	}
 	return text
+}
+
+// wrapResult wraps each paragraph by itself. Indented lines are commands, which must stay whole to be copied.
+func wrapResult(text string) string {
+	var wrapped strings.Builder
+	for line := range strings.SplitSeq(text, "\n") {
+		if strings.HasPrefix(line, " ") {
+			wrapped.WriteString(line + "\n")
+		} else {
+			wrapped.WriteString(output.Wrap(line, "", planWidth))
+		}
+	}
+	return wrapped.String()
 }

@@ -59,9 +59,9 @@ func TestUpgradeFromReleasedIsUnnoticed(t *testing.T) {
 	harness.Prints(t, l.Laptop("waypoint", "machine", "upgrade"), 0, "already")
 }
 
-// failUpgradeAndGoBack lets the upgrade meet a server that does not come back, and takes the way back that it prints.
+// failUpgradeAndGoBack lets the upgrade meet a server that does not come back, so that it goes back by itself.
 func failUpgradeAndGoBack(t *testing.T, l *Lab, from string) {
-	const dropIn, restore = "/etc/systemd/system/waypoint-server.service.d", "/var/lib/waypoint-previous/restore"
+	const dropIn = "/etc/systemd/system/waypoint-server.service.d"
 	for _, m := range l.Machines {
 		m.Run(`dir=` + dropIn + `
 			mkdir -p $dir
@@ -69,12 +69,10 @@ func failUpgradeAndGoBack(t *testing.T, l *Lab, from string) {
 			systemctl daemon-reload`)
 	}
 	printed := refused(t, l, "machine", "upgrade", from, approve)
-	wantAll(t, printed, restore)
+	wantAll(t, printed, "The upgrade was undone")
 	if n := strings.Count(printed, ": installing "); n != 1 {
 		t.Fatalf("%d machines were changed", n)
 	}
-	failed := regexp.MustCompile(`stopped at (\w)`).FindStringSubmatch(printed)[1]
-	l.Machine(failed).Run(restore)
 	l.Until(time.Minute, func() error { return l.wantOutput(`(?s)(alive +voter +0\.3\..*){3}`, "operator", "members") })
 	for _, m := range l.Machines {
 		m.Run("rm " + dropIn + "/only-old.conf && systemctl daemon-reload")

@@ -140,6 +140,7 @@ func upgradeFrom(l *Lab, release string) {
 		l.Waypoint("machine", "upgrade", "-from="+Released(l.t, next.Name), approve)
 	}
 	l.Waypoint("machine", "upgrade", approve)
+	l.Waypoint("operator", "upgrade", "finalize", approve)
 }
 
 // upgradeAndLosePower upgrades a cluster whose sites and preview have visitors. Then the writer of the site's volume loses

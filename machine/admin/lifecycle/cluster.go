@@ -25,6 +25,7 @@ type Cluster struct {
 	Members   []*clusterpb.Member
 	Runners   []*runnerpb.Runner
 	Apps      []*deploymentpb.AppStatus
+	Problems  []*deploymentpb.Problem
 	Databases []*databasepb.Status
 	Volumes   []*volumepb.Volume
 }

@@ -66,13 +66,16 @@ func PlanUpgrade(c *Cluster, target *versionpb.Build) ([]Upgrade, error) {
 	return plan, nil
 }
 
-// DescribeUpgrade returns what users read of the upgrades to a release.
+// DescribeUpgrade returns what users read of the upgrades to a release, which may be an earlier one.
 func DescribeUpgrade(c *Cluster, plan []Upgrade, release string) Summary {
 	s := newSummary()
 	for _, u := range plan {
-		if u.Unfinished {
+		switch {
+		case u.Unfinished:
 			s.step("Resume %s, which runs %s already.", u.Machine.GetName(), release)
-		} else {
+		case protocol.CompareReleases(release, u.From) < 0:
+			s.step("Take %s (%s) back from %s to %s.", u.Machine.GetName(), u.Role(), u.From, release)
+		default:
 			s.step("Upgrade %s (%s) from %s to %s.", u.Machine.GetName(), u.Role(), u.From, release)
 		}
 	}
@@ -85,6 +88,31 @@ func DescribeUpgrade(c *Cluster, plan []Upgrade, release string) Summary {
 			TwoServers)
 	}
 	return s
+}
+
+// NewerThan returns a machine that runs a later release than the given one, and that release. Patches do not count.
+func NewerThan(c *Cluster, release string) (machine, runs string) {
+	for _, status := range c.Machines {
+		m := status.GetMachine()
+		if runs := c.Member(m.GetServer()).GetNode().GetBuild().GetRelease(); protocol.CompareReleases(runs, release) > 0 {
+			return m.GetName(), runs
+		}
+	}
+	return "", ""
+}
+
+// NextLeader returns the server that should lead so that the leader runs a build, or "" if it does or no server can.
+func NextLeader(c *Cluster, build *versionpb.Build) (name string) {
+	for _, m := range c.Members {
+		switch {
+		case !SameBuild(m.GetNode().GetBuild(), build):
+		case m.GetLeader():
+			return ""
+		case m.Votes() && m.Responds() && m.GetNode().GetDrainedAt() == nil:
+			name = m.GetNode().GetName()
+		}
+	}
+	return name
 }
 
 // OldPrograms returns a line for each workspace whose instances run an earlier release than the target. The line has
@@ -150,6 +178,13 @@ func (c *Cluster) Interrupts() bool {
 	return clusterpb.RestartInterrupts(c.Members)
 }
 
+// WithoutDatabases returns an upgrade whose health does not depend on the databases. One that another machine's new
+// programs have harmed must not keep this machine from going back.
+func (u Upgrade) WithoutDatabases() Upgrade {
+	u.databases = nil
+	return u
+}
+
 // Unhealthy returns what is still wrong with the machine after its restart, or "" if it runs the target and works as
 // it did before.
 func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
@@ -185,33 +220,4 @@ func (u Upgrade) Unhealthy(c *Cluster, target *versionpb.Build) string {
 		}
 	}
 	return ""
-}
-
-// WayBack says how a machine whose upgrade has failed gets back to its release, or that it cannot. The cluster is as it
-// was seen last. The command in restore puts the previous programs back, and restarts the services.
-func (u Upgrade) WayBack(c *Cluster, target *versionpb.Build, restore string) string {
-	name := u.Machine.GetName()
-	previous := u.Server.GetNode().GetBuild().GetRelease()
-	goBack := fmt.Sprintf("To go back to %s, run this as root on %s:\n\n  %s\n", u.From, name, restore)
-	if u.Server == nil || protocol.CompareReleases(u.From, target.GetRelease()) == 0 {
-		return goBack
-	}
-	hasStarted := SameBuild(c.Member(u.Machine.GetServer()).GetNode().GetBuild(), target)
-	olderRuns := slices.ContainsFunc(c.Members, func(m *clusterpb.Member) bool {
-		isOlder := protocol.CompareReleases(m.GetNode().GetBuild().GetRelease(), target.GetRelease()) < 0
-		return isOlder && m.GetNode().GetId() != u.Server.GetNode().GetId()
-	})
-	const replace = `replace the server as "Replacing a lost node" in "waypoint help recovery" says`
-	const refusal = `If the server then says "cannot use the state of the newer release", `
-	switch {
-	case hasStarted && olderRuns:
-		return goBack + fmt.Sprintf("\nIts server has used its data directory with %s already, so then %s.",
-			target.GetRelease(), replace)
-	case hasStarted:
-		return fmt.Sprintf("Going back is no longer possible: all servers have used their data with %s. "+
-			"Only a backup of the cluster's state from before the upgrade brings an older release back.", target.GetRelease())
-	case olderRuns:
-		return goBack + "\n" + refusal + replace + "."
-	}
-	return goBack + "\n" + refusal + "going back is no longer possible, because no other server runs " + previous + "."
 }

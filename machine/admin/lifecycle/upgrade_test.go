@@ -7,6 +7,7 @@ import (
 
 	"waypoint/api/apppb"
 	"waypoint/api/clusterpb"
+	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
 	"waypoint/api/versionpb"
@@ -111,23 +112,56 @@ func TestHealthAfterAnUpgrade(t *testing.T) {
 	}
 }
 
-func TestTheWayBackIsTrue(t *testing.T) {
+func TestAnUpgradedVoterLeadsNext(t *testing.T) {
 	for name, tt := range map[string]struct {
-		to       string
-		upgraded []string
-		want     []string
+		change func(*Cluster)
+		want   string
 	}{
-		"a patch":                         {"0.3.1", nil, []string{"go back to 0.3.0", "/restore", "!replace", "!no longer"}},
-		"the server may not have started": {target, nil, []string{"/restore", "If the server then says", "replace the server"}},
-		"the server has started":          {target, []string{"b"}, []string{"/restore", "already, so then replace the server"}},
-		"the last may not have started":   {target, []string{"a", "c"}, []string{"/restore", "If the server", "no longer possible"}},
-		"all have started":                {target, []string{"a", "b", "c"}, []string{"no longer possible", "!/restore"}},
+		"none is upgraded":   {func(*Cluster) {}, ""},
+		"a follower is":      {func(c *Cluster) { c.upgrade("b") }, "b"},
+		"the leader is too":  {func(c *Cluster) { c.upgrade("a", "b") }, ""},
+		"it has no vote":     {func(c *Cluster) { c.upgrade("b"); c.Member("b").Suffrage = "nonvoter" }, ""},
+		"an admin drains it": {func(c *Cluster) { c.upgrade("b"); c.Member("b").Node.DrainedAt = ago(0) }, ""},
 	} {
-		t.Run(name, func(t *testing.T) {
-			c := three()
-			c.upgrade(tt.upgraded...)
-			wantInOrder(t, firstUpgrade(t, tt.to).WayBack(c, build(tt.to), "/restore"), tt.want...)
-		})
+		c := three()
+		tt.change(c)
+		if got := NextLeader(c, build(target)); got != tt.want {
+			t.Errorf("%s: the next leader is %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestOnlyWhatUsersHaveLeftAloneCanGetWorse(t *testing.T) {
+	web := &apppb.Ref{Project: "shop", App: "web", Workspace: "default"}
+	problem := func(kind, project string) *deploymentpb.Problem {
+		subject := &deploymentpb.Subject{App: &apppb.Ref{Project: project, App: "files", Workspace: "default"}}
+		return &deploymentpb.Problem{Key: kind + project, Kind: kind, Title: kind, Subject: subject}
+	}
+	look := func() *Cluster {
+		app := &deploymentpb.AppStatus{App: web, Healthy: true, Summary: "0 of 1", Deployment: &deploymentpb.Deployment{Id: "v1"}}
+		return &Cluster{Apps: []*deploymentpb.AppStatus{app}, Problems: []*deploymentpb.Problem{problem("volume-alone", "shop")}}
+	}
+	gets := func(kind, project string) func(*Cluster) {
+		return func(c *Cluster) { c.Problems = append(c.Problems, problem(kind, project)) }
+	}
+
+	for name, tt := range map[string]struct {
+		change func(*Cluster)
+		want   string
+	}{
+		"an old problem":        {func(*Cluster) {}, ""},
+		"an app fails":          {func(c *Cluster) { c.Apps[0].Healthy = false }, "app shop/web has 0 of 1"},
+		"its new version fails": {func(c *Cluster) { c.Apps[0].Healthy, c.Apps[0].Deployment.Id = false, "v2" }, ""},
+		"a copy falls behind":   {gets("volume-behind", "shop"), "volume-behind"},
+		"that of a new site":    {gets("volume-behind", "blog"), ""},
+		"a developer's job":     {gets("job-failed", "shop"), ""},
+		"a server falls behind": {gets("server-behind", ""), "server-behind"},
+	} {
+		now := look()
+		tt.change(now)
+		if got := Worse(look(), now); got != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -41,6 +43,34 @@ func (w *world) SaveAddrs(change func([]string) []string) error {
 	})
 }
 
+func (w *world) SaveSnapshot(ctx context.Context, path string) error {
+	return w.step(ctx, "save a snapshot", func() error {
+		w.snapshots++
+		return os.WriteFile(path, nil, 0o600)
+	})
+}
+
+// The flaws that the new release can have.
+const (
+	doesNotStart     = "does not start"
+	crashesAsLeader  = "crashes as the leader"
+	failsVisitors    = "fails visitors"
+	doesNotReplicate = "does not replicate"
+	failsJobs        = "fails jobs"
+)
+
+// suffers reports whether a machine runs the new release, and that has a flaw.
+func (w *world) suffers(b *box, flaw string) bool { return w.flaw == flaw && b.running == newRelease }
+
+func (w *world) visit(ctx context.Context, addr, _ string) error {
+	return w.step(ctx, "visit.Get "+addr, func() error {
+		if w.suffers(w.box(strings.TrimSuffix(addr, ":9704")), failsVisitors) {
+			return errors.New("status 500")
+		}
+		return nil
+	})
+}
+
 func (w *world) hasQuorum() bool {
 	up := w.where(func(b *box) bool { return b.member && b.serverUp })
 	return 2*len(up) > len(w.where(func(b *box) bool { return b.member }))
@@ -66,9 +96,11 @@ func (w *world) read(reply any) bool {
 	case *versionpb.GetResponse:
 		reply.ClusterId = clusterID
 	case *clusterpb.MembersResponse:
-		for i, b := range w.where(func(b *box) bool { return b.member }) {
-			node := &clusterpb.Node{Id: b.id, Name: b.name, Addr: b.name + ":9701", Build: b.build()}
-			member := &clusterpb.Member{Node: node, Suffrage: "voter", Leader: i == 0}
+		for _, b := range w.where(func(b *box) bool { return b.member }) {
+			node := &clusterpb.Node{
+				Id: b.id, Name: b.name, Addr: b.name + ":9701", UrlAddr: b.name + ":9704", Build: b.build(), BootId: fmt.Sprint(b.boots),
+			}
+			member := &clusterpb.Member{Node: node, Suffrage: "voter", Leader: b.name == w.leader}
 			if b.serverUp {
 				member.Gossip = "alive"
 			}
@@ -94,9 +126,7 @@ func (w *world) read(reply any) bool {
 			b.advanceDrain()
 		}
 	case *deploymentpb.StatusResponse:
-		d := &deploymentpb.Deployment{App: ref("web"), Plugin: "docker", Status: deploymentpb.Status_STATUS_SUCCEEDED}
-		hasLostSwarm := len(w.where(func(b *box) bool { return !b.on })) > 1
-		reply.Apps = []*deploymentpb.AppStatus{{Deployment: d, Released: d, Healthy: !hasLostSwarm || w.isRedeployed}}
+		w.describeApps(reply)
 	case *databasepb.ListDatabasesResponse:
 		status := &databasepb.Status{Database: &databasepb.Database{App: ref("db")}}
 		for i, b := range w.database {
@@ -115,6 +145,20 @@ func (w *world) read(reply any) bool {
 		return false
 	}
 	return true
+}
+
+func (w *world) describeApps(reply *deploymentpb.StatusResponse) {
+	d := &deploymentpb.Deployment{App: ref("web"), Plugin: "docker", Status: deploymentpb.Status_STATUS_SUCCEEDED}
+	hasLostSwarm := len(w.where(func(b *box) bool { return !b.on })) > 1
+	reply.Apps = []*deploymentpb.AppStatus{{
+		App: ref("web"), Deployment: d, Released: d, Healthy: !hasLostSwarm || w.isRedeployed, Urls: []string{"https://shop.test/"},
+	}}
+
+	// The last machine shows this flaw, so that the others must go back too.
+	if w.suffers(w.box("a"), doesNotReplicate) {
+		subject := &deploymentpb.Subject{App: ref("pages")}
+		reply.Problems = []*deploymentpb.Problem{{Key: "behind", Kind: "volume-behind", Title: "a copy is behind", Subject: subject}}
+	}
 }
 
 func (b *box) build() *versionpb.Build { return &versionpb.Build{Release: b.running} }
@@ -199,9 +243,19 @@ func (w *world) lead(request, reply any) {
 		if b == w.writer && w.box("b").on {
 			w.writer = w.box("b")
 		}
-	case *jobpb.SubmitRequest: // The runners choose another manager.
-		w.box("d").role = manager
-		reply.(*jobpb.SubmitResponse).Job = &jobpb.Job{State: jobpb.State_STATE_SUCCEEDED, EndedAt: timestamppb.Now()}
+	case *clusterpb.TransferLeaderRequest:
+		if b := w.box(request.GetNode()); w.suffers(b, crashesAsLeader) {
+			b.boots++
+		} else {
+			w.leader = b.name
+		}
+	case *jobpb.SubmitRequest:
+		job := &jobpb.Job{State: jobpb.State_STATE_SUCCEEDED, EndedAt: timestamppb.Now()}
+		reply.(*jobpb.SubmitResponse).Job = job
+		if target := w.where(func(b *box) bool { return b.id == request.GetSpec().GetTarget().GetRunnerId() })[0]; w.suffers(target, failsJobs) {
+			job.State = jobpb.State_STATE_FAILED
+		}
+		w.box("d").role = manager // The runners choose another manager.
 	default:
 		w.forbid(true, "is unknown")
 	}

@@ -5,29 +5,89 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"waypoint/machine/admin/programs"
 	"waypoint/machine/admin/setup"
 	"waypoint/test/must"
 )
 
-func TestUpgradeGoesOnAfterAnyFailure(t *testing.T) {
+// upgradeTo returns the procedure that installs the new release.
+func upgradeTo(t *testing.T) func(context.Context, *Session, *world) (*Result, error) {
 	deb := filepath.Join(t.TempDir(), "waypoint.deb")
 	must.NoError(t, os.WriteFile(deb, []byte("programs"), 0o600))
 	source, err := programs.Open(deb)
 	must.NoError(t, err)
-	run := func(ctx context.Context, s *Session, w *world) (*Result, error) {
-		return Upgrade(ctx, s, source)
-	}
+	return func(ctx context.Context, s *Session, _ *world) (*Result, error) { return Upgrade(ctx, s, source, "") }
+}
+
+func TestUpgradeGoesOnAfterAnyFailure(t *testing.T) {
 	add := func(name string, arrange func(*world), want string) {
-		t.Run(name, scenario{arrange, run, "^Upgrade to 0.4.0|buildx", []string{"upgraded [a0 b1 c2 d3]", want}}.check)
+		t.Run(name, scenario{arrange, upgradeTo(t), "^Upgrade to 0.3.1|buildx", []string{"upgraded [a0 b1 c2 d3]", want}}.check)
 	}
 	add("buildx is missing", func(w *world) { w.box("b").lacksBuildx = true }, "without buildx []")
 	add("buildx cannot be installed", func(w *world) {
 		w.box("b").lacksBuildx = true
 		w.aptFails = true
 	}, "todo [apt-get install docker-buildx]")
+}
+
+func TestUndoGoesOnAfterAnyFailure(t *testing.T) {
+	run := func(ctx context.Context, s *Session, _ *world) (*Result, error) { return UndoUpgrade(ctx, s, nil) }
+	add := func(name string, upgraded ...string) {
+		arrange := func(w *world) {
+			for _, b := range w.boxes {
+				b.previous, b.keptAt = "0.2.0", 1
+			}
+			for _, name := range upgraded {
+				b := w.box(name)
+				b.running, b.installed, b.previous, b.keptAt = newRelease, newRelease, oldRelease, 2
+			}
+		}
+		t.Run(name, scenario{arrange, run, "^Go back to 0.3.0", []string{"old [a0 b1 c2 d3]"}}.check)
+	}
+	add("all were upgraded", "a", "b", "c", "d")
+	add("the others still keep the release before", "b", "d")
+}
+
+func TestABadReleaseIsUndone(t *testing.T) {
+	for flaw, want := range map[string]string{
+		doesNotStart:     "failed on d: it has not started",
+		crashesAsLeader:  "server b has stopped and started again",
+		failsVisitors:    "failed on b: its server no longer serves https://shop.test/: status 500",
+		doesNotReplicate: "failed on a: after 3m0s, a copy is behind",
+		failsJobs:        "failed on d: its runner does not get through a job",
+	} {
+		run, home := upgradeTo(t), t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, home)
+			w.flaw = flaw
+			_, err := scenario{run: run}.attempt(w, fault{})
+			if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "The upgrade was undone") {
+				t.Errorf("a release that %s gives %v, want it to be undone with %q", flaw, err, want)
+			}
+
+			end := w.describe(&Result{})
+			for _, part := range []string{"old [a0 b1 c2 d3]", "running [a0 b1 c2 d3]", "drained []", "guarded []"} {
+				if !strings.Contains(end, part) {
+					t.Errorf("after a release that %s, %q is not in the end:\n%s", flaw, part, end)
+				}
+			}
+		})
+	}
+}
+
+func TestOlderProgramsAreRefusedBeforeAnyMachineIsAsked(t *testing.T) {
+	w := newWorld(t, t.TempDir())
+	run := func(ctx context.Context, s *Session, _ *world) (*Result, error) { return Upgrade(ctx, s, nil, "0.2.5") }
+	_, err := scenario{run: run}.attempt(w, fault{})
+
+	hasDialed := slices.ContainsFunc(w.steps, func(step string) bool { return strings.HasPrefix(step, "dial") })
+	if err == nil || !strings.Contains(err.Error(), "0.2.5, which is older than 0.3.0") || hasDialed {
+		t.Errorf("got %v after the steps %v, want a refusal without ssh", err, w.steps)
+	}
 }
 
 func TestRemovalGoesOnAfterAnyFailure(t *testing.T) {

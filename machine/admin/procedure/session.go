@@ -40,6 +40,8 @@ type Cluster interface {
 	grpc.ClientConnInterface
 	// RunJob submits a job and shows it. It returns an error unless the job has succeeded.
 	RunJob(ctx context.Context, spec *jobpb.Spec) error
+	// SaveSnapshot writes an archive of the cluster's state to a file.
+	SaveSnapshot(ctx context.Context, path string) error
 	// Redial changes the addresses to which further calls go.
 	Redial(change func(addrs []string) []string) error
 	// SaveAddrs changes the addresses that later commands use.
@@ -51,6 +53,8 @@ type Session struct {
 	Cluster Cluster
 	// Dial opens a shell at an ssh destination. It is called concurrently.
 	Dial func(ctx context.Context, destination string) (setup.Shell, error)
+	// Visit is VisitSite, except in tests. It is called concurrently.
+	Visit func(ctx context.Context, addr, url string) error
 	// Confirm shows a plan, and returns an error unless the user agrees.
 	Confirm  func(ctx context.Context, plan lifecycle.Summary, question string) error
 	Progress setup.Progress

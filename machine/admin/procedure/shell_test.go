@@ -2,6 +2,7 @@ package procedure
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -53,6 +54,10 @@ func (s *shell) Pipe(ctx context.Context, _ io.Reader, script string, args ...st
 		if name == "install-builder.sh" && s.w.aptFails {
 			return errs.New(errs.NotFound, "no such package")
 		}
+		if name == "restart-units.sh" && s.b.installed == newRelease && s.w.flaw == doesNotStart {
+			s.b.serverUp, s.b.runnerUp = false, false
+			return errors.New("it has not started")
+		}
 		output = s.print(name, args)
 		s.change(name, args)
 		return nil
@@ -75,7 +80,7 @@ func (s *shell) print(script string, args []string) (output string) {
 	case "inspect.sh":
 		output = fmt.Sprintf("name=%s\nid=%s\ncpu=x86_64\nfreeForPrograms=9000000\n", b.name, b.id) +
 			"command=apt-get\ncommand=dpkg\ndocker=LoadState=loaded\nserverConfig=\nrunnerConfig=\n"
-		add(b.installed != "", "program=/usr/local/bin/waypoint\n")
+		add(b.installed != "", fmt.Sprintf("program=/usr/local/bin/waypoint\nbuild={\"release\": %q}\n", b.installed))
 		add(b.serverUp, "server=ActiveState=active\n")
 		add(b.runnerUp, "runner=UnitFileState=enabled\n")
 		add(b.lacksBuildx, "dockerLacks=docker-buildx\n")
@@ -84,6 +89,8 @@ func (s *shell) print(script string, args []string) (output string) {
 	case "inspect-stage.sh":
 		add(b.staged, fmt.Sprintf(`build={"release": %q}`, newRelease))
 		add(b.installed != newRelease, "\ndiffers=yes")
+	case "inspect-previous.sh":
+		add(b.previous != "", fmt.Sprintf("build={\"release\": %q}\nkeptAt=%d", b.previous, b.keptAt))
 	case "read-file.sh":
 		output = b.files[args[0]]
 	case "recover-server.sh":
@@ -106,13 +113,20 @@ func (s *shell) change(script string, args []string) {
 	case "install-builder.sh":
 		b.lacksBuildx = false
 	case "keep-previous.sh":
-		b.previous = b.installed
+		w.forbid(w.snapshots == 0, "begins without a snapshot")
+		b.previous, b.keptAt = b.installed, len(w.steps)
+	case "arm-guard.sh", "disarm-guard.sh":
+		b.guarded = script == "arm-guard.sh"
 	case "install-files.sh":
-		w.forbid(b.previous != oldRelease, "leaves no way back")
+		w.forbid(b.previous != oldRelease || !b.guarded, "leaves no way back")
 		b.installed = newRelease
-	case "restart-units.sh":
+	case "go-back.sh", "restart-units.sh":
 		w.forbid(b.member && !isDrained, "restarts a server with clients")
-		b.running = b.installed
+		if script == "go-back.sh" {
+			b.installed, b.guarded = b.previous, false
+		}
+		b.running, b.serverUp, b.runnerUp = b.installed, b.member, true
+		b.boots++
 	case "leave-swarm.sh":
 		w.forbid(!isDrained || b == w.volume || b == w.writer, "takes out a machine with work or data")
 		b.runnerUp = false

@@ -24,7 +24,7 @@ import (
 
 const (
 	oldRelease = "0.3.0"
-	newRelease = "0.4.0"
+	newRelease = "0.3.1"
 	clusterID  = "cluster"
 
 	manager = runnerpb.SwarmRole_SWARM_ROLE_MANAGER
@@ -40,7 +40,8 @@ type box struct {
 	drain                   *machinepb.Drain
 
 	running, installed, previous string // releases
-	staged, lacksBuildx          bool
+	staged, lacksBuildx, guarded bool
+	keptAt, boots                int
 	files                        map[string]string
 }
 
@@ -49,13 +50,16 @@ type world struct {
 	t    *testing.T
 	home string
 
-	mu       sync.Mutex
-	boxes    []*box
-	labels   []*machinepb.Labels
-	revoked  []string
-	saved    []string // the addresses of the user's context
-	noSwarm  bool
-	aptFails bool
+	mu        sync.Mutex
+	boxes     []*box
+	labels    []*machinepb.Labels
+	revoked   []string
+	saved     []string // the addresses of the user's context
+	noSwarm   bool
+	aptFails  bool
+	leader    string
+	flaw      string // of the new release
+	snapshots int
 
 	// The app of the plain volume writes once in each step, as long as it runs.
 	volume           *box
@@ -84,7 +88,7 @@ const (
 
 // newWorld returns the servers a, b and c, and the worker d. The machine c has the volumes and a label.
 func newWorld(t *testing.T, home string) *world {
-	w := &world{t: t, home: home, counts: map[string]int{}, saved: []string{"a:9701", "b:9701", "c:9701"}}
+	w := &world{t: t, home: home, leader: "a", counts: map[string]int{}, saved: []string{"a:9701", "b:9701", "c:9701"}}
 	var known []setup.Known
 	for _, name := range []string{"a", "b", "c", "d"} {
 		w.buy(name).join(name != "d")
@@ -194,6 +198,8 @@ func (w *world) describe(result *Result) string {
 	list("managers", func(b *box) bool { return b.inSwarm && b.role == manager })
 	list("drained", func(b *box) bool { return b.listed && b.drain != nil })
 	list("upgraded", func(b *box) bool { return b.running == newRelease && b.previous == oldRelease })
+	list("old", func(b *box) bool { return b.running == oldRelease && b.installed == oldRelease })
+	list("guarded", func(b *box) bool { return b.guarded })
 	list("without buildx", func(b *box) bool { return b.lacksBuildx })
 	list("markers", func(b *box) bool { return len(b.files) > 0 })
 	list("labeled", func(b *box) bool { return b.listed && machinepb.LabelsOf(w.labels, b.name) != nil })
@@ -219,7 +225,7 @@ func (sc scenario) attempt(w *world, f fault) (*Result, error) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
 	w.fault, w.interrupt = f, cancel
-	s := &Session{Cluster: w, Dial: w.dial, Progress: func(_, _ string) {}, Getenv: w.getenv, Now: time.Now}
+	s := &Session{Cluster: w, Dial: w.dial, Progress: func(_, _ string) {}, Getenv: w.getenv, Now: time.Now, Visit: w.visit}
 	s.Confirm = func(_ context.Context, _ lifecycle.Summary, question string) error {
 		if !regexp.MustCompile(sc.question).MatchString(question) {
 			return errs.New(errs.Canceled, "the user declines: %s", question)
@@ -244,7 +250,7 @@ func (sc scenario) check(t *testing.T) {
 		result, err := sc.attempt(undisturbed, fault{})
 		must.NoError(t, err)
 		want := undisturbed.describe(result)
-		for _, part := range append(sc.want, "drained []", "markers []") {
+		for _, part := range append(sc.want, "drained []", "markers []", "guarded []") {
 			if !strings.Contains(want, part) {
 				t.Fatalf("%q is not in the end:\n%s", part, want)
 			}
@@ -277,10 +283,16 @@ func (sc scenario) check(t *testing.T) {
 
 func faultsOf(steps []string) (faults []fault) {
 	onlyReads := regexp.MustCompile(`\.(List|Get|Members|Status|Check|Components)|inspect|dial`)
+
+	// A wait repeats the same few reads each second, so the first ones after a change stand for the rest.
+	const maxReads = 12
+	reads := 0
 	for _, step := range steps {
-		faults = append(faults, fault{step, fails})
 		if !onlyReads.MatchString(step) {
-			faults = append(faults, fault{step, losesAnswer}, fault{step, isLast})
+			faults = append(faults, fault{step, fails}, fault{step, losesAnswer}, fault{step, isLast})
+			reads = 0
+		} else if reads++; reads <= maxReads {
+			faults = append(faults, fault{step, fails})
 		}
 	}
 	return faults

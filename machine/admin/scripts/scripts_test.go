@@ -83,11 +83,38 @@ func TestHalfAnInstallationDoesNotSpoilThePreviousPrograms(t *testing.T) {
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "waypoint"), []byte("old"), 0o600))
 	for _, content := range []string{"old", "new"} {
 		must.NoError(t, os.WriteFile(filepath.Join(dir, "waypoint-member"), []byte(content), 0o600))
-		run(t, dir, "keep-previous.sh", "previous", "waypoint", restore)
+		run(t, dir, "keep-previous.sh", "previous", "waypoint", restore, dir)
 	}
 	for path, want := range map[string]string{"previous/bin/waypoint-member": "old", "previous/restore": restore} {
 		if got := run(t, dir, "read-file.sh", path); got != want {
 			t.Errorf("%s has %q, want %q", path, got, want)
+		}
+	}
+}
+
+func TestTheGuardGoesBackUnlessTheServicesKeepRunning(t *testing.T) {
+	// The unit's state and process are expressions of n, the seconds that have passed.
+	const standIns = `n=0; sleep() { n=$((n + 1)); }
+		systemctl() { case $1 in
+			show) eval "echo SubState=$SUBSTATE MainPID=$PID" ;;
+			is-active) if [ "$(eval "echo $SUBSTATE")" = running ]; then echo active; else echo activating; fi ;;
+			*) echo "$1 after $n" ;;
+		esac; }
+	`
+	dir := t.TempDir()
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "restore"), []byte("#!/bin/sh\necho restored\n"), 0o700))
+
+	for name, tt := range map[string]struct{ subState, pid, want string }{
+		"it runs":               {"running", "7", "^disable after 30\n"},
+		"it starts slowly":      {"$([ $n -lt 100 ] && echo start || echo running)", "7", "^disable after 130\n"},
+		"it fails":              {"auto-restart", "0", "restored\ndisable after 14\n"},
+		"it never gets ready":   {"start", "7", "restored\ndisable after 200\n"},
+		"it crashes every 20 s": {"running", "$((n / 20))", "restored\ndisable after 200\n"},
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", standIns+Text("guard-upgrade.sh"), filepath.Join(dir, "guard"), "unit")
+		cmd.Env = append(os.Environ(), "SUBSTATE="+tt.subState, "PID="+tt.pid)
+		if got, err := cmd.CombinedOutput(); err != nil || !regexp.MustCompile(tt.want).Match(got) {
+			t.Errorf("%s: the guard prints %q (%v), want %q", name, got, err, tt.want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 # Takes Waypoint off a machine whose containers are gone. $1 is "true" if its data is deleted too.
 delete=$1
 . ./lib/objects.sh
+. ./disarm-guard.sh
 . ./stop-services.sh
 store=/var/lib/waypoint-volumes
 if mountpoint -q $store/store; then umount $store/store; fi

@@ -73,11 +73,11 @@ func TestEachProblemNamesItsMachineAndRemedy(t *testing.T) {
 			three(func(_ *survey, a, _ *facts) { block(a, "203.0.113.2") })},
 		{b, "belongs to the cluster other", three(func(s *survey, a, b *facts) {
 			withServer(t, s, a, "", release)
-			b.Node, b.Release = &datadir.Node{ClusterID: "other"}, release
+			b.Node = &datadir.Node{ClusterID: "other"}
 		})},
 		{b, "no longer part of the cluster", three(func(s *survey, a, b *facts) {
 			withServer(t, s, a, "", release)
-			b.Node, b.Release = &datadir.Node{ClusterID: "cluster", NodeID: "removed", Name: "b"}, release
+			b.Node = &datadir.Node{ClusterID: "cluster", NodeID: "removed", Name: "b"}
 		})},
 		{b, "docker swarm leave", three(func(_ *survey, a, b *facts) {
 			withSwarm(a, "one")

@@ -48,7 +48,7 @@ func withServer(t *testing.T, s *survey, f *facts, config, release string) {
 		s.cluster = &clusterState{id: "cluster", cas: []string{"sha256:ca"}}
 	}
 	f.Node = &datadir.Node{ClusterID: "cluster", NodeID: "node-" + f.Name, Name: f.Name}
-	f.Release, f.Server.Active, f.serverConfig = release, true, configOf(t, config)
+	f.Server.Active, f.serverConfig = true, configOf(t, config)
 	f.data.addresses.Self.Addr = f.sshAddr.String() + ":9701"
 	s.cluster.members = append(s.cluster.members, &clusterpb.Member{Gossip: "alive", Node: &clusterpb.Node{
 		Id: f.Node.NodeID, Name: f.Name, Addr: f.data.addresses.Self.Addr, Build: &versionpb.Build{Release: release},

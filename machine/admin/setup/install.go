@@ -66,11 +66,20 @@ func (h *Host) Stage(ctx context.Context, source *programs.Source) (*versionpb.B
 		return nil, fmt.Errorf("the programs do not run on its CPU, %s: %w; pass others with -from", h.System.Arch, err)
 	}
 	v := parseValues(output)
-	build := &versionpb.Build{}
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(v.text("build")), build); err != nil {
-		return nil, fmt.Errorf("read the version of the programs: %w", err)
+	build, err := parseBuild(v.text("build"))
+	if err != nil {
+		return nil, err
 	}
 	h.staged.build, h.staged.current = build, !v.has("differs")
+	return build, nil
+}
+
+// parseBuild reads what "waypoint version -client -json" prints.
+func parseBuild(text string) (*versionpb.Build, error) {
+	build := &versionpb.Build{}
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(text), build); err != nil {
+		return nil, fmt.Errorf("read the version of the programs: %w", err)
+	}
 	return build, nil
 }
 
@@ -113,7 +122,7 @@ func (h *Host) Install(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("install Waypoint: %w", err)
 	}
-	h.System.Release = h.staged.build.GetRelease()
+	h.System.Build = h.staged.build
 	h.staged.current = true
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 const (
 	machinesFile = "machines.json"
 	keyringFile  = "root.keyring"
+	snapshotFile = "before-upgrade.snapshot"
 )
 
 // Local is what the user's computer keeps about clusters beside their contexts, in a directory for each.
@@ -58,6 +59,12 @@ func (l *Local) Machines(clusterID string) ([]Known, error) {
 		return nil, fmt.Errorf("read %s: %w", l.path(clusterID, machinesFile), err)
 	}
 	return machines, nil
+}
+
+// SnapshotPath returns where the snapshot from before a cluster's last upgrade belongs, and creates that directory.
+func (l *Local) SnapshotPath(clusterID string) (string, error) {
+	path := l.path(clusterID, snapshotFile)
+	return path, os.MkdirAll(filepath.Dir(path), 0o700)
 }
 
 // Forget removes a machine from the list of a cluster.

@@ -117,7 +117,6 @@ func TestAdoptedClusterKeepsItsBehavior(t *testing.T) {
 	byHand := func(release string, role runnerpb.SwarmRole) *survey {
 		s := &survey{machines: empty(t, "a", "b")}
 		withServer(t, s, s.machines[0], "bootstrap = true", release)
-		s.machines[1].Release = release
 		for _, f := range s.machines {
 			withRunner(s, f, role)
 		}

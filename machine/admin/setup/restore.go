@@ -24,7 +24,7 @@ const restoreDir = "/var/lib/waypoint-restore"
 type Restore struct {
 	// Archive is a snapshot archive that knows no machines, and Keyring is its root keyring.
 	Archive, Keyring io.Reader
-	// Release has written the archive.
+	// Release is that of this program, which has read the archive.
 	Release string
 	// CAs are the fingerprints of the cluster's certificate authorities.
 	CAs []string

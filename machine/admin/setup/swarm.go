@@ -125,7 +125,12 @@ func (c *session) runSwarmJob(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	jobs := jobpb.NewJobServiceClient(c.conn)
+	return RunSwarmJob(ctx, c.conn, runner)
+}
+
+// RunSwarmJob lets a runner look after the swarm, and waits for that job. The job changes nothing that is in order.
+func RunSwarmJob(ctx context.Context, conn grpc.ClientConnInterface, runner *runnerpb.Runner) error {
+	jobs := jobpb.NewJobServiceClient(conn)
 	spec := &jobpb.Spec{
 		Operation: jobpb.Operation_OPERATION_SWARM, Target: &jobpb.Target{RunnerId: runner.GetId()}, MaxAttempts: 1,
 	}

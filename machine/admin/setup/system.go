@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"waypoint/api/versionpb"
 	"waypoint/cluster/datadir"
 	"waypoint/errs"
 	"waypoint/protocol"
@@ -20,9 +21,9 @@ type System struct {
 	ID   string // the content of /etc/machine-id
 	Arch string // as Go names it
 
-	Program  string // the path of the installed waypoint, or ""
-	Release  string // of that program
-	Packaged bool   // that program belongs to the Debian package
+	Program  string           // the path of the installed waypoint, or ""
+	Build    *versionpb.Build // of that program; nil if it does not say
+	Packaged bool             // that program belongs to the Debian package
 
 	DataDir string        // of the server
 	Node    *datadir.Node // It is nil if the data directory holds no server.
@@ -208,9 +209,7 @@ func parseSystem(output string) (*System, error) {
 	if s.docker.unit.Installed && s.docker.substitute == "" {
 		s.docker.lacks = strings.Fields(v.text("dockerLacks"))
 	}
-	var build struct{ Release string }
-	v.decode("build", &build)
-	s.Release = build.Release
+	s.Build, _ = parseBuild(v.text("build")) // A broken program must not keep a new one from being installed.
 
 	var err error
 	if s.serverConfig, err = parseConfig(serverConfig, v["serverConfig"]); err != nil {
