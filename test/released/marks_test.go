@@ -16,7 +16,7 @@ import (
 func TestAdditionsToTheAPINameTheirVersion(t *testing.T) {
 	table := version.Releases()
 	last, today := table[len(table)-2], table[len(table)-1]
-	had := namesIn(read(t, "testdata", last.Name, "api.txt"))
+	had := LastReader(t, root)
 
 	for name, since := range marksOfAPI(had) {
 		switch {
@@ -29,15 +29,6 @@ func TestAdditionsToTheAPINameTheirVersion(t *testing.T) {
 			t.Errorf("%s is new and has the mark %d, want %d: see api/policypb", name, since, today.API.Current)
 		}
 	}
-}
-
-// namesIn returns the full names of the methods, fields and values in a release's api.txt.
-func namesIn(list string) map[string]bool {
-	names := map[string]bool{}
-	for line := range strings.SplitSeq(list, "\n") {
-		names[line[:strings.IndexAny(line, " (")]] = true
-	}
-	return names
 }
 
 // marksOfAPI returns the marks of all methods of the api protocol, and of the fields and values in their messages, by

@@ -13,6 +13,7 @@ import (
 	"waypoint/fsm"
 	"waypoint/fsm/state"
 	"waypoint/internal/ids"
+	"waypoint/test/released"
 	"waypoint/test/twin"
 )
 
@@ -23,6 +24,8 @@ type cluster struct {
 	store *state.Store
 	fsm   *fsm.FSM
 	pair  *twin.Pair // nil in a run without the twin
+	// lastRelease is nil unless the cluster is on probation.
+	lastRelease released.Reader
 	// tx is the state after the last entry.
 	tx          *state.Tx
 	index, term uint64
@@ -106,6 +109,7 @@ func (w *world) apply(sender string, command *commandpb.Command) *commandpb.Resu
 		w.tracef("%s: %s REFUSED: %s", sender, describe{command}, result.GetError().GetMessage())
 	}
 	checkResult(w, before, command, result)
+	checkReadable(w, command)
 	return result
 }
 

@@ -138,6 +138,11 @@ func runForkAccess(p *process, s *site) {
 }
 
 func runInCopy(p *process, work *jobpb.ForkWork) {
+	// During a probation, the job service refuses all options of a fork.
+	if p.lastRelease != nil {
+		work = &jobpb.ForkWork{}
+	}
+
 	spec := p.site(copyWorkspace).spec(jobpb.Operation_OPERATION_WORKSPACE_FORK)
 	spec.Fork = work
 	work.From = mainWorkspace

@@ -18,10 +18,14 @@ import (
 // setUp makes a cluster of three machines with a swarm, perhaps a bucket, and a project that has nothing yet.
 func setUp(p *process) {
 	first := p.machines[0]
+	nodeVersion := protocol.Current().GetNode().GetCurrent()
+	if p.lastRelease != nil {
+		nodeVersion = protocol.Current().GetNode().GetMin()
+	}
 	check(errorOf(p.apply(p.name, p.wrap(&commandpb.Bootstrap{
 		ClusterId:   "cluster",
 		Epoch:       "epoch",
-		NodeVersion: protocol.Current().GetNode().GetCurrent(),
+		NodeVersion: nodeVersion,
 		Node:        first.node(),
 		Token:       &authpb.Token{Id: userToken, Kind: authpb.TokenKind_TOKEN_KIND_USER},
 	}))))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"waypoint/internal/task"
+	"waypoint/test/released"
 )
 
 const (
@@ -64,6 +65,8 @@ type result struct {
 type options struct {
 	isTraced bool
 	hasTwin  bool
+	// lastRelease is set for a cluster whose release is on probation. It must be able to read all that is written.
+	lastRelease released.Reader
 }
 
 // simulate runs the simulation for a seed.
@@ -77,6 +80,7 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 		result:    result{reached: map[string]int{}},
 		isTraced:  o.isTraced,
 	}
+	w.lastRelease = o.lastRelease
 	w.shape = shape{volumes: []string{"files", "media"}[:1+w.random.IntN(2)], hasDatabase: w.chance(0.7)}
 	w.shape.hasBucket = w.chance(0.75)
 	w.shape.makesClones = seed%5 != 0
