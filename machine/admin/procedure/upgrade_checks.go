@@ -79,9 +79,10 @@ func (s *Session) readHealth(ctx context.Context) (*lifecycle.Cluster, error) {
 		}
 		c.Apps = append(c.Apps, page.GetApps()...)
 		c.Problems = append(c.Problems, page.GetProblems()...)
-		if request.PageToken = page.GetNextPageToken(); request.GetPageToken() == "" {
+		if page.GetNextPageToken() == "" {
 			return c, nil
 		}
+		request.PageToken = page.GetNextPageToken()
 	}
 }
 

@@ -85,9 +85,10 @@ func (u *undoer) findTarget(ctx context.Context) error {
 		}
 	}
 
-	if u.target = newest.Build; u.target == nil {
+	if newest.Build == nil {
 		return errs.New(errs.NotFound, "no machine has kept programs from before an upgrade: name them with -from")
 	}
+	u.target = newest.Build
 	return nil
 }
 
