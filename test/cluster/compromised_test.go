@@ -26,7 +26,9 @@ func TestACompromisedNodeIsShutOutWhileEverythingRuns(t *testing.T) {
 	t.Parallel()
 	g := startInstanceGroup(t, 3)
 	instance, home := g.home()
-	other, removed := (home+1)%3, g.Nodes[(home+2)%3].Name
+	other := (home + 1) % 3
+	// The command line sends the ID too. The call may be repeated after its effect, when the name has become free.
+	removed := g.Nodes[(home+2)%3].Info().NodeID
 	c := g.dial(other, g.Token)
 	api := clusterpb.NewClusterClient(c.Conn())
 	v := converse(t, c, instance)
@@ -46,6 +48,10 @@ func TestACompromisedNodeIsShutOutWhileEverythingRuns(t *testing.T) {
 		}
 	})
 	v.end()
+	if t.Failed() {
+		return
+	}
+
 	current, old := reply.GetAuthorities()[0], reply.GetAuthorities()[1]
 	if old.GetFingerprint() != g.CA || len(old.GetDeployments()) != 1 || len(current.GetDeployments()) != 0 {
 		t.Errorf("who pins what: %v", reply)
