@@ -106,7 +106,7 @@ const HeldDrainTimeout = 10 * time.Second
 // OutcomeStep is the length of the steps in which a node reports what has become of its visitors' requests.
 const OutcomeStep = 20 * time.Second
 
-// AddressTTL is how long resolvers may keep the addresses of an app's name in the cluster's zone.
+// AddressTTL is the longest time for which a server lets resolvers keep the addresses of an app's name in the cluster's zone.
 const AddressTTL = 10 * time.Second
 
 // ProviderTTL is the TTL of the records that the leader adds at a DNS provider. Few providers allow less.

@@ -73,8 +73,8 @@ func Releases() []ReleaseRow {
 			API:        Span{1, 2},
 			Entrypoint: Span{1, 1},
 			Node:       Span{9, 10},
-			Changes: "With node version 10, jobs need consent before they lose data, and copies of a site begin offline " +
-				"and behind the login. API version 2 has the requests for that.",
+			Changes: "With node version 10, jobs need consent before they lose data, copies of a site begin offline " +
+				"and behind the login, and the swarm's leader is kept as a spare. API version 2 has the requests for that.",
 		},
 	}, linkedReleases()...)
 }

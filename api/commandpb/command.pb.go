@@ -12201,7 +12201,10 @@ func (x *MachineReport) GetInstanceMemory() map[string]uint64 {
 type MachineHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// conditions has the machines that are not healthy, by their names.
-	Conditions    map[string]*MachineHealth_Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Conditions map[string]*MachineHealth_Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// These name the machines that have waypoint.machine.Machine.leads_swarm and spare. They may be empty.
+	SwarmLeader   string `protobuf:"bytes,2,opt,name=swarm_leader,json=swarmLeader,proto3" json:"swarm_leader,omitempty"`
+	Spare         string `protobuf:"bytes,3,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12241,6 +12244,20 @@ func (x *MachineHealth) GetConditions() map[string]*MachineHealth_Condition {
 		return x.Conditions
 	}
 	return nil
+}
+
+func (x *MachineHealth) GetSwarmLeader() string {
+	if x != nil {
+		return x.SwarmLeader
+	}
+	return ""
+}
+
+func (x *MachineHealth) GetSpare() string {
+	if x != nil {
+		return x.Spare
+	}
+	return ""
 }
 
 // MachineDrain starts a drain. It is refused while another machine has a drain.
@@ -14420,11 +14437,13 @@ const file_api_commandpb_command_proto_rawDesc = "" +
 	"\x0finstance_memory\x18\x02 \x03(\v23.waypoint.command.MachineReport.InstanceMemoryEntryR\x0einstanceMemory\x1aA\n" +
 	"\x13InstanceMemoryEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xec\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa5\x03\n" +
 	"\rMachineHealth\x12O\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2/.waypoint.command.MachineHealth.ConditionsEntryR\n" +
-	"conditions\x1a\x9f\x01\n" +
+	"conditions\x12!\n" +
+	"\fswarm_leader\x18\x02 \x01(\tR\vswarmLeader\x12\x14\n" +
+	"\x05spare\x18\x03 \x01(\tR\x05spare\x1a\x9f\x01\n" +
 	"\tCondition\x12\x16\n" +
 	"\x06silent\x18\x01 \x01(\bR\x06silent\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\bR\x04lost\x12<\n" +

@@ -414,11 +414,13 @@ type MachineWork_Action int32
 
 const (
 	MachineWork_ACTION_UNSPECIFIED MachineWork_Action = 0
-	MachineWork_ACTION_DRAIN       MachineWork_Action = 1   // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
-	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2   // Let the swarm use the machine again.
-	MachineWork_ACTION_SPREAD      MachineWork_Action = 3   // Give the machine its share of each service's instances.
-	MachineWork_ACTION_PREPARE     MachineWork_Action = 4   // Only start the replacements, and wait until they are ready.
-	MachineWork_ACTION_EVACUATE    MachineWork_Action = 910 // Replace the instances of a lost machine. Only OPERATION_EVACUATE has it.
+	MachineWork_ACTION_DRAIN       MachineWork_Action = 1 // Start replacements elsewhere, wait until they are ready, and stop the machine's instances.
+	MachineWork_ACTION_ACTIVATE    MachineWork_Action = 2 // Let the swarm use the machine again.
+	MachineWork_ACTION_SPREAD      MachineWork_Action = 3 // Give the machine its share of each service's instances.
+	MachineWork_ACTION_PREPARE     MachineWork_Action = 4 // Only start the replacements, and wait until they are ready.
+	// Make the machine the leader of the swarm. Since node version 10.
+	MachineWork_ACTION_LEAD     MachineWork_Action = 5
+	MachineWork_ACTION_EVACUATE MachineWork_Action = 910 // Replace the instances of a lost machine. Only OPERATION_EVACUATE has it.
 )
 
 // Enum value maps for MachineWork_Action.
@@ -429,6 +431,7 @@ var (
 		2:   "ACTION_ACTIVATE",
 		3:   "ACTION_SPREAD",
 		4:   "ACTION_PREPARE",
+		5:   "ACTION_LEAD",
 		910: "ACTION_EVACUATE",
 	}
 	MachineWork_Action_value = map[string]int32{
@@ -437,6 +440,7 @@ var (
 		"ACTION_ACTIVATE":    2,
 		"ACTION_SPREAD":      3,
 		"ACTION_PREPARE":     4,
+		"ACTION_LEAD":        5,
 		"ACTION_EVACUATE":    910,
 	}
 )
@@ -3764,18 +3768,19 @@ const file_api_jobpb_job_proto_rawDesc = "" +
 	"startsApps\x12\x1f\n" +
 	"\arefresh\x18\xdb\t \x01(\bB\x04\x88\xe1\x18\x02R\arefresh\x12&\n" +
 	"\vaccess_only\x18\xdc\t \x01(\bB\x04\x88\xe1\x18\x02R\n" +
-	"accessOnly\"\x91\x02\n" +
+	"accessOnly\"\xa8\x02\n" +
 	"\vMachineWork\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x128\n" +
 	"\x06action\x18\x02 \x01(\x0e2 .waypoint.job.MachineWork.ActionR\x06action\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"\x84\x01\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"\x9b\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_DRAIN\x10\x01\x12\x13\n" +
 	"\x0fACTION_ACTIVATE\x10\x02\x12\x11\n" +
 	"\rACTION_SPREAD\x10\x03\x12\x12\n" +
-	"\x0eACTION_PREPARE\x10\x04\x12\x14\n" +
+	"\x0eACTION_PREPARE\x10\x04\x12\x15\n" +
+	"\vACTION_LEAD\x10\x05\x1a\x04\x98\xe1\x18\x02\x12\x14\n" +
 	"\x0fACTION_EVACUATE\x10\x8e\a\"\xd9\x01\n" +
 	"\fDatabaseWork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +

@@ -257,6 +257,105 @@ func (Observation_Disk) EnumDescriptor() ([]byte, []int) {
 	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17, 1}
 }
 
+type Observation_Shortage int32
+
+const (
+	Observation_SHORTAGE_UNSPECIFIED Observation_Shortage = 0 // Nothing is known to be wrong.
+	Observation_SHORTAGE_PROCESSES   Observation_Shortage = 1 // No process can be started.
+	Observation_SHORTAGE_MEMORY      Observation_Shortage = 2
+)
+
+// Enum value maps for Observation_Shortage.
+var (
+	Observation_Shortage_name = map[int32]string{
+		0: "SHORTAGE_UNSPECIFIED",
+		1: "SHORTAGE_PROCESSES",
+		2: "SHORTAGE_MEMORY",
+	}
+	Observation_Shortage_value = map[string]int32{
+		"SHORTAGE_UNSPECIFIED": 0,
+		"SHORTAGE_PROCESSES":   1,
+		"SHORTAGE_MEMORY":      2,
+	}
+)
+
+func (x Observation_Shortage) Enum() *Observation_Shortage {
+	p := new(Observation_Shortage)
+	*p = x
+	return p
+}
+
+func (x Observation_Shortage) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Observation_Shortage) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[4].Descriptor()
+}
+
+func (Observation_Shortage) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[4]
+}
+
+func (x Observation_Shortage) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Observation_Shortage.Descriptor instead.
+func (Observation_Shortage) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17, 2}
+}
+
+// Egress says whether connections from the machine's containers get to other machines.
+type Observation_Egress int32
+
+const (
+	Observation_EGRESS_UNSPECIFIED Observation_Egress = 0 // That could not be tried.
+	Observation_EGRESS_WORKS       Observation_Egress = 1
+	Observation_EGRESS_FAILS       Observation_Egress = 2
+)
+
+// Enum value maps for Observation_Egress.
+var (
+	Observation_Egress_name = map[int32]string{
+		0: "EGRESS_UNSPECIFIED",
+		1: "EGRESS_WORKS",
+		2: "EGRESS_FAILS",
+	}
+	Observation_Egress_value = map[string]int32{
+		"EGRESS_UNSPECIFIED": 0,
+		"EGRESS_WORKS":       1,
+		"EGRESS_FAILS":       2,
+	}
+)
+
+func (x Observation_Egress) Enum() *Observation_Egress {
+	p := new(Observation_Egress)
+	*p = x
+	return p
+}
+
+func (x Observation_Egress) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Observation_Egress) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_linkpb_link_proto_enumTypes[5].Descriptor()
+}
+
+func (Observation_Egress) Type() protoreflect.EnumType {
+	return &file_api_linkpb_link_proto_enumTypes[5]
+}
+
+func (x Observation_Egress) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Observation_Egress.Descriptor instead.
+func (Observation_Egress) EnumDescriptor() ([]byte, []int) {
+	return file_api_linkpb_link_proto_rawDescGZIP(), []int{17, 3}
+}
+
 // Answer is what comes back for a small message.
 type Contact_Answer int32
 
@@ -294,11 +393,11 @@ func (x Contact_Answer) String() string {
 }
 
 func (Contact_Answer) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_linkpb_link_proto_enumTypes[4].Descriptor()
+	return file_api_linkpb_link_proto_enumTypes[6].Descriptor()
 }
 
 func (Contact_Answer) Type() protoreflect.EnumType {
-	return &file_api_linkpb_link_proto_enumTypes[4]
+	return &file_api_linkpb_link_proto_enumTypes[6]
 }
 
 func (x Contact_Answer) Number() protoreflect.EnumNumber {
@@ -1304,8 +1403,14 @@ type Observation struct {
 	Contacts []*Contact             `protobuf:"bytes,3,rep,name=contacts,proto3" json:"contacts,omitempty"`
 	// leads_swarm is true if the machine's engine is the leader of the swarm. Only then is swarm_misses set. It has the
 	// host names of the nodes with which that leader has lost contact.
-	LeadsSwarm    bool     `protobuf:"varint,4,opt,name=leads_swarm,json=leadsSwarm,proto3" json:"leads_swarm,omitempty"`
-	SwarmMisses   []string `protobuf:"bytes,5,rep,name=swarm_misses,json=swarmMisses,proto3" json:"swarm_misses,omitempty"`
+	LeadsSwarm  bool                 `protobuf:"varint,4,opt,name=leads_swarm,json=leadsSwarm,proto3" json:"leads_swarm,omitempty"`
+	SwarmMisses []string             `protobuf:"bytes,5,rep,name=swarm_misses,json=swarmMisses,proto3" json:"swarm_misses,omitempty"`
+	Shortage    Observation_Shortage `protobuf:"varint,6,opt,name=shortage,proto3,enum=machinelink.Observation_Shortage" json:"shortage,omitempty"`
+	Egress      Observation_Egress   `protobuf:"varint,7,opt,name=egress,proto3,enum=machinelink.Observation_Egress" json:"egress,omitempty"`
+	// booting is true until the machine's programs have had the time to start.
+	Booting bool `protobuf:"varint,8,opt,name=booting,proto3" json:"booting,omitempty"`
+	// in_doubt is true while something has failed, but not for long enough to be reported.
+	InDoubt       bool `protobuf:"varint,9,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1480,34 @@ func (x *Observation) GetSwarmMisses() []string {
 	return nil
 }
 
+func (x *Observation) GetShortage() Observation_Shortage {
+	if x != nil {
+		return x.Shortage
+	}
+	return Observation_SHORTAGE_UNSPECIFIED
+}
+
+func (x *Observation) GetEgress() Observation_Egress {
+	if x != nil {
+		return x.Egress
+	}
+	return Observation_EGRESS_UNSPECIFIED
+}
+
+func (x *Observation) GetBooting() bool {
+	if x != nil {
+		return x.Booting
+	}
+	return false
+}
+
+func (x *Observation) GetInDoubt() bool {
+	if x != nil {
+		return x.InDoubt
+	}
+	return false
+}
+
 // Contact says whether a machine service can exchange large messages with another one, on one network.
 type Contact struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1385,9 +1518,13 @@ type Contact struct {
 	// answer is only set while there are misses.
 	Answer Contact_Answer `protobuf:"varint,4,opt,name=answer,proto3,enum=machinelink.Contact_Answer" json:"answer,omitempty"`
 	// starting is true while one of the two machines may only need time to start.
-	Starting      bool `protobuf:"varint,5,opt,name=starting,proto3" json:"starting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Starting bool `protobuf:"varint,5,opt,name=starting,proto3" json:"starting,omitempty"`
+	// slow is true if the answer is ANSWER_SMALL, and large packets are not known to vanish on their way to the machine.
+	Slow bool `protobuf:"varint,6,opt,name=slow,proto3" json:"slow,omitempty"`
+	// only_old_connections is true if the exchange works on a connection that is open already.
+	OnlyOldConnections bool `protobuf:"varint,7,opt,name=only_old_connections,json=onlyOldConnections,proto3" json:"only_old_connections,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Contact) Reset() {
@@ -1451,6 +1588,20 @@ func (x *Contact) GetAnswer() Contact_Answer {
 func (x *Contact) GetStarting() bool {
 	if x != nil {
 		return x.Starting
+	}
+	return false
+}
+
+func (x *Contact) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
+func (x *Contact) GetOnlyOldConnections() bool {
+	if x != nil {
+		return x.OnlyOldConnections
 	}
 	return false
 }
@@ -1751,14 +1902,18 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x11TrialRoundRequest\"\x1d\n" +
 	"\aPadding\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x10\n" +
-	"\x0eObserveRequest\"\xfa\x02\n" +
+	"\x0eObserveRequest\"\xc0\x05\n" +
 	"\vObservation\x127\n" +
 	"\x06docker\x18\x01 \x01(\x0e2\x1f.machinelink.Observation.DockerR\x06docker\x121\n" +
 	"\x04disk\x18\x02 \x01(\x0e2\x1d.machinelink.Observation.DiskR\x04disk\x120\n" +
 	"\bcontacts\x18\x03 \x03(\v2\x14.machinelink.ContactR\bcontacts\x12\x1f\n" +
 	"\vleads_swarm\x18\x04 \x01(\bR\n" +
 	"leadsSwarm\x12!\n" +
-	"\fswarm_misses\x18\x05 \x03(\tR\vswarmMisses\"F\n" +
+	"\fswarm_misses\x18\x05 \x03(\tR\vswarmMisses\x12=\n" +
+	"\bshortage\x18\x06 \x01(\x0e2!.machinelink.Observation.ShortageR\bshortage\x127\n" +
+	"\x06egress\x18\a \x01(\x0e2\x1f.machinelink.Observation.EgressR\x06egress\x12\x18\n" +
+	"\abooting\x18\b \x01(\bR\abooting\x12\x19\n" +
+	"\bin_doubt\x18\t \x01(\bR\ainDoubt\"F\n" +
 	"\x06Docker\x12\x16\n" +
 	"\x12DOCKER_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eDOCKER_STOPPED\x10\x01\x12\x10\n" +
@@ -1766,13 +1921,23 @@ const file_api_linkpb_link_proto_rawDesc = "" +
 	"\x04Disk\x12\x14\n" +
 	"\x10DISK_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vDISK_STALLS\x10\x01\x12\x12\n" +
-	"\x0eDISK_READ_ONLY\x10\x02\"\xff\x01\n" +
+	"\x0eDISK_READ_ONLY\x10\x02\"Q\n" +
+	"\bShortage\x12\x18\n" +
+	"\x14SHORTAGE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12SHORTAGE_PROCESSES\x10\x01\x12\x13\n" +
+	"\x0fSHORTAGE_MEMORY\x10\x02\"D\n" +
+	"\x06Egress\x12\x16\n" +
+	"\x12EGRESS_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fEGRESS_WORKS\x10\x01\x12\x10\n" +
+	"\fEGRESS_FAILS\x10\x02\"\xc5\x02\n" +
 	"\aContact\x12\x18\n" +
 	"\amachine\x18\x01 \x01(\tR\amachine\x12\x17\n" +
 	"\ain_mesh\x18\x02 \x01(\bR\x06inMesh\x12\x16\n" +
 	"\x06misses\x18\x03 \x01(\rR\x06misses\x123\n" +
 	"\x06answer\x18\x04 \x01(\x0e2\x1b.machinelink.Contact.AnswerR\x06answer\x12\x1a\n" +
-	"\bstarting\x18\x05 \x01(\bR\bstarting\"X\n" +
+	"\bstarting\x18\x05 \x01(\bR\bstarting\x12\x12\n" +
+	"\x04slow\x18\x06 \x01(\bR\x04slow\x120\n" +
+	"\x14only_old_connections\x18\a \x01(\bR\x12onlyOldConnections\"X\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eANSWER_REFUSED\x10\x01\x12\x10\n" +
@@ -1804,93 +1969,97 @@ func file_api_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_api_linkpb_link_proto_rawDescData
 }
 
-var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_api_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
 var file_api_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_api_linkpb_link_proto_goTypes = []any{
 	(CheckpointRequest_Step)(0),   // 0: machinelink.CheckpointRequest.Step
 	(TrialRequest_Step)(0),        // 1: machinelink.TrialRequest.Step
 	(Observation_Docker)(0),       // 2: machinelink.Observation.Docker
 	(Observation_Disk)(0),         // 3: machinelink.Observation.Disk
-	(Contact_Answer)(0),           // 4: machinelink.Contact.Answer
-	(*Ref)(nil),                   // 5: machinelink.Ref
-	(*Piece)(nil),                 // 6: machinelink.Piece
-	(*Header)(nil),                // 7: machinelink.Header
-	(*Batch)(nil),                 // 8: machinelink.Batch
-	(*RoundsResponse)(nil),        // 9: machinelink.RoundsResponse
-	(*ConfirmResponse)(nil),       // 10: machinelink.ConfirmResponse
-	(*CompareRequest)(nil),        // 11: machinelink.CompareRequest
-	(*CompareResponse)(nil),       // 12: machinelink.CompareResponse
-	(*CheckpointRequest)(nil),     // 13: machinelink.CheckpointRequest
-	(*CheckpointResponse)(nil),    // 14: machinelink.CheckpointResponse
-	(*JournalRequest)(nil),        // 15: machinelink.JournalRequest
-	(*JournalResponse)(nil),       // 16: machinelink.JournalResponse
-	(*TrialRequest)(nil),          // 17: machinelink.TrialRequest
-	(*TrialResponse)(nil),         // 18: machinelink.TrialResponse
-	(*TrialRoundRequest)(nil),     // 19: machinelink.TrialRoundRequest
-	(*Padding)(nil),               // 20: machinelink.Padding
-	(*ObserveRequest)(nil),        // 21: machinelink.ObserveRequest
-	(*Observation)(nil),           // 22: machinelink.Observation
-	(*Contact)(nil),               // 23: machinelink.Contact
-	nil,                           // 24: machinelink.CheckpointResponse.RoundsEntry
-	(*JournalRequest_Part)(nil),   // 25: machinelink.JournalRequest.Part
-	(*TrialRequest_Target)(nil),   // 26: machinelink.TrialRequest.Target
-	(*TrialResponse_Failure)(nil), // 27: machinelink.TrialResponse.Failure
-	(*copiespb.Round)(nil),        // 28: waypoint.copies.Round
+	(Observation_Shortage)(0),     // 4: machinelink.Observation.Shortage
+	(Observation_Egress)(0),       // 5: machinelink.Observation.Egress
+	(Contact_Answer)(0),           // 6: machinelink.Contact.Answer
+	(*Ref)(nil),                   // 7: machinelink.Ref
+	(*Piece)(nil),                 // 8: machinelink.Piece
+	(*Header)(nil),                // 9: machinelink.Header
+	(*Batch)(nil),                 // 10: machinelink.Batch
+	(*RoundsResponse)(nil),        // 11: machinelink.RoundsResponse
+	(*ConfirmResponse)(nil),       // 12: machinelink.ConfirmResponse
+	(*CompareRequest)(nil),        // 13: machinelink.CompareRequest
+	(*CompareResponse)(nil),       // 14: machinelink.CompareResponse
+	(*CheckpointRequest)(nil),     // 15: machinelink.CheckpointRequest
+	(*CheckpointResponse)(nil),    // 16: machinelink.CheckpointResponse
+	(*JournalRequest)(nil),        // 17: machinelink.JournalRequest
+	(*JournalResponse)(nil),       // 18: machinelink.JournalResponse
+	(*TrialRequest)(nil),          // 19: machinelink.TrialRequest
+	(*TrialResponse)(nil),         // 20: machinelink.TrialResponse
+	(*TrialRoundRequest)(nil),     // 21: machinelink.TrialRoundRequest
+	(*Padding)(nil),               // 22: machinelink.Padding
+	(*ObserveRequest)(nil),        // 23: machinelink.ObserveRequest
+	(*Observation)(nil),           // 24: machinelink.Observation
+	(*Contact)(nil),               // 25: machinelink.Contact
+	nil,                           // 26: machinelink.CheckpointResponse.RoundsEntry
+	(*JournalRequest_Part)(nil),   // 27: machinelink.JournalRequest.Part
+	(*TrialRequest_Target)(nil),   // 28: machinelink.TrialRequest.Target
+	(*TrialResponse_Failure)(nil), // 29: machinelink.TrialResponse.Failure
+	(*copiespb.Round)(nil),        // 30: waypoint.copies.Round
 }
 var file_api_linkpb_link_proto_depIdxs = []int32{
-	28, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
-	28, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
-	7,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
-	5,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
-	28, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
-	28, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
-	28, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
-	8,  // 7: machinelink.Header.batch:type_name -> machinelink.Batch
-	28, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
-	5,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
-	28, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
+	30, // 0: machinelink.Ref.keep:type_name -> waypoint.copies.Round
+	30, // 1: machinelink.Ref.settled:type_name -> waypoint.copies.Round
+	9,  // 2: machinelink.Piece.header:type_name -> machinelink.Header
+	7,  // 3: machinelink.Header.volume:type_name -> machinelink.Ref
+	30, // 4: machinelink.Header.round:type_name -> waypoint.copies.Round
+	30, // 5: machinelink.Header.parent:type_name -> waypoint.copies.Round
+	30, // 6: machinelink.Header.keep:type_name -> waypoint.copies.Round
+	10, // 7: machinelink.Header.batch:type_name -> machinelink.Batch
+	30, // 8: machinelink.RoundsResponse.rounds:type_name -> waypoint.copies.Round
+	7,  // 9: machinelink.CompareRequest.volume:type_name -> machinelink.Ref
+	30, // 10: machinelink.CompareRequest.round:type_name -> waypoint.copies.Round
 	0,  // 11: machinelink.CheckpointRequest.step:type_name -> machinelink.CheckpointRequest.Step
-	5,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
-	24, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
-	25, // 14: machinelink.JournalRequest.parts:type_name -> machinelink.JournalRequest.Part
-	28, // 15: machinelink.JournalResponse.rounds:type_name -> waypoint.copies.Round
+	7,  // 12: machinelink.CheckpointRequest.volumes:type_name -> machinelink.Ref
+	26, // 13: machinelink.CheckpointResponse.rounds:type_name -> machinelink.CheckpointResponse.RoundsEntry
+	27, // 14: machinelink.JournalRequest.parts:type_name -> machinelink.JournalRequest.Part
+	30, // 15: machinelink.JournalResponse.rounds:type_name -> waypoint.copies.Round
 	1,  // 16: machinelink.TrialRequest.step:type_name -> machinelink.TrialRequest.Step
-	26, // 17: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
-	26, // 18: machinelink.TrialRequest.servers:type_name -> machinelink.TrialRequest.Target
-	27, // 19: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
+	28, // 17: machinelink.TrialRequest.targets:type_name -> machinelink.TrialRequest.Target
+	28, // 18: machinelink.TrialRequest.servers:type_name -> machinelink.TrialRequest.Target
+	29, // 19: machinelink.TrialResponse.failures:type_name -> machinelink.TrialResponse.Failure
 	2,  // 20: machinelink.Observation.docker:type_name -> machinelink.Observation.Docker
 	3,  // 21: machinelink.Observation.disk:type_name -> machinelink.Observation.Disk
-	23, // 22: machinelink.Observation.contacts:type_name -> machinelink.Contact
-	4,  // 23: machinelink.Contact.answer:type_name -> machinelink.Contact.Answer
-	28, // 24: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
-	5,  // 25: machinelink.JournalRequest.Part.volume:type_name -> machinelink.Ref
-	28, // 26: machinelink.JournalRequest.Part.parent:type_name -> waypoint.copies.Round
-	28, // 27: machinelink.JournalRequest.Part.round:type_name -> waypoint.copies.Round
-	5,  // 28: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
-	6,  // 29: machinelink.LinkService.Receive:input_type -> machinelink.Piece
-	11, // 30: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
-	5,  // 31: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
-	13, // 32: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
-	15, // 33: machinelink.LinkService.Journal:input_type -> machinelink.JournalRequest
-	17, // 34: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
-	19, // 35: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
-	20, // 36: machinelink.LinkService.Echo:input_type -> machinelink.Padding
-	21, // 37: machinelink.LinkService.Observe:input_type -> machinelink.ObserveRequest
-	9,  // 38: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
-	9,  // 39: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
-	12, // 40: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
-	10, // 41: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
-	14, // 42: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
-	16, // 43: machinelink.LinkService.Journal:output_type -> machinelink.JournalResponse
-	18, // 44: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
-	6,  // 45: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
-	20, // 46: machinelink.LinkService.Echo:output_type -> machinelink.Padding
-	22, // 47: machinelink.LinkService.Observe:output_type -> machinelink.Observation
-	38, // [38:48] is the sub-list for method output_type
-	28, // [28:38] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	25, // 22: machinelink.Observation.contacts:type_name -> machinelink.Contact
+	4,  // 23: machinelink.Observation.shortage:type_name -> machinelink.Observation.Shortage
+	5,  // 24: machinelink.Observation.egress:type_name -> machinelink.Observation.Egress
+	6,  // 25: machinelink.Contact.answer:type_name -> machinelink.Contact.Answer
+	30, // 26: machinelink.CheckpointResponse.RoundsEntry.value:type_name -> waypoint.copies.Round
+	7,  // 27: machinelink.JournalRequest.Part.volume:type_name -> machinelink.Ref
+	30, // 28: machinelink.JournalRequest.Part.parent:type_name -> waypoint.copies.Round
+	30, // 29: machinelink.JournalRequest.Part.round:type_name -> waypoint.copies.Round
+	7,  // 30: machinelink.LinkService.Rounds:input_type -> machinelink.Ref
+	8,  // 31: machinelink.LinkService.Receive:input_type -> machinelink.Piece
+	13, // 32: machinelink.LinkService.Compare:input_type -> machinelink.CompareRequest
+	7,  // 33: machinelink.LinkService.Confirm:input_type -> machinelink.Ref
+	15, // 34: machinelink.LinkService.Checkpoint:input_type -> machinelink.CheckpointRequest
+	17, // 35: machinelink.LinkService.Journal:input_type -> machinelink.JournalRequest
+	19, // 36: machinelink.LinkService.Trial:input_type -> machinelink.TrialRequest
+	21, // 37: machinelink.LinkService.TrialRound:input_type -> machinelink.TrialRoundRequest
+	22, // 38: machinelink.LinkService.Echo:input_type -> machinelink.Padding
+	23, // 39: machinelink.LinkService.Observe:input_type -> machinelink.ObserveRequest
+	11, // 40: machinelink.LinkService.Rounds:output_type -> machinelink.RoundsResponse
+	11, // 41: machinelink.LinkService.Receive:output_type -> machinelink.RoundsResponse
+	14, // 42: machinelink.LinkService.Compare:output_type -> machinelink.CompareResponse
+	12, // 43: machinelink.LinkService.Confirm:output_type -> machinelink.ConfirmResponse
+	16, // 44: machinelink.LinkService.Checkpoint:output_type -> machinelink.CheckpointResponse
+	18, // 45: machinelink.LinkService.Journal:output_type -> machinelink.JournalResponse
+	20, // 46: machinelink.LinkService.Trial:output_type -> machinelink.TrialResponse
+	8,  // 47: machinelink.LinkService.TrialRound:output_type -> machinelink.Piece
+	22, // 48: machinelink.LinkService.Echo:output_type -> machinelink.Padding
+	24, // 49: machinelink.LinkService.Observe:output_type -> machinelink.Observation
+	40, // [40:50] is the sub-list for method output_type
+	30, // [30:40] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_api_linkpb_link_proto_init() }
@@ -1903,7 +2072,7 @@ func file_api_linkpb_link_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_linkpb_link_proto_rawDesc), len(file_api_linkpb_link_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      7,
 			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -93,21 +93,33 @@ const (
 	Impairment_CAUSE_DISK_STALLS    Impairment_Cause = 7
 	Impairment_CAUSE_DISK_READ_ONLY Impairment_Cause = 8
 	Impairment_CAUSE_SWARM          Impairment_Cause = 9 // The swarm's leader has lost contact with the machine's Docker engine.
+	// Open connections between the machine and the peers work, but new ones do not.
+	Impairment_CAUSE_CONNECTIONS Impairment_Cause = 10
+	// The machine can start no process.
+	Impairment_CAUSE_PROCESSES Impairment_Cause = 11
+	// Its memory is exhausted, and ending containers has not helped.
+	Impairment_CAUSE_MEMORY Impairment_Cause = 12
+	// Its containers reach nothing outside, although those of other machines do.
+	Impairment_CAUSE_EGRESS Impairment_Cause = 13
 )
 
 // Enum value maps for Impairment_Cause.
 var (
 	Impairment_Cause_name = map[int32]string{
-		0: "CAUSE_UNSPECIFIED",
-		1: "CAUSE_LINK",
-		2: "CAUSE_LARGE_PACKETS",
-		3: "CAUSE_MESH",
-		4: "CAUSE_SERVICE",
-		5: "CAUSE_DOCKER_STOPPED",
-		6: "CAUSE_DOCKER_HANGS",
-		7: "CAUSE_DISK_STALLS",
-		8: "CAUSE_DISK_READ_ONLY",
-		9: "CAUSE_SWARM",
+		0:  "CAUSE_UNSPECIFIED",
+		1:  "CAUSE_LINK",
+		2:  "CAUSE_LARGE_PACKETS",
+		3:  "CAUSE_MESH",
+		4:  "CAUSE_SERVICE",
+		5:  "CAUSE_DOCKER_STOPPED",
+		6:  "CAUSE_DOCKER_HANGS",
+		7:  "CAUSE_DISK_STALLS",
+		8:  "CAUSE_DISK_READ_ONLY",
+		9:  "CAUSE_SWARM",
+		10: "CAUSE_CONNECTIONS",
+		11: "CAUSE_PROCESSES",
+		12: "CAUSE_MEMORY",
+		13: "CAUSE_EGRESS",
 	}
 	Impairment_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":    0,
@@ -120,6 +132,10 @@ var (
 		"CAUSE_DISK_STALLS":    7,
 		"CAUSE_DISK_READ_ONLY": 8,
 		"CAUSE_SWARM":          9,
+		"CAUSE_CONNECTIONS":    10,
+		"CAUSE_PROCESSES":      11,
+		"CAUSE_MEMORY":         12,
+		"CAUSE_EGRESS":         13,
 	}
 )
 
@@ -520,6 +536,11 @@ type Machine struct {
 	Relapses uint32 `protobuf:"varint,23,opt,name=relapses,proto3" json:"relapses,omitempty"`
 	// auto_drained_at is when the last automatic drain began.
 	AutoDrainedAt *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=auto_drained_at,json=autoDrainedAt,proto3" json:"auto_drained_at,omitempty"`
+	// leads_swarm is true for the machine whose Docker engine was last seen to lead the swarm.
+	LeadsSwarm bool `protobuf:"varint,25,opt,name=leads_swarm,json=leadsSwarm,proto3" json:"leads_swarm,omitempty"`
+	// spare is true for the machine that leads the swarm, or is about to. Work that runs only once prefers the others,
+	// because the swarm starts no container while it elects a leader.
+	Spare         bool `protobuf:"varint,26,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -692,6 +713,20 @@ func (x *Machine) GetAutoDrainedAt() *timestamppb.Timestamp {
 		return x.AutoDrainedAt
 	}
 	return nil
+}
+
+func (x *Machine) GetLeadsSwarm() bool {
+	if x != nil {
+		return x.LeadsSwarm
+	}
+	return false
+}
+
+func (x *Machine) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
 }
 
 // Impairment says which part of a machine fails.
@@ -1782,7 +1817,7 @@ type Status struct {
 	Registered bool `protobuf:"varint,2,opt,name=registered,proto3" json:"registered,omitempty"`
 	// up is true if the machine's server responds or its runner is connected.
 	Up bool `protobuf:"varint,3,opt,name=up,proto3" json:"up,omitempty"`
-	// roles has "leader" or "server", and "manager" or "worker".
+	// roles has "leader" or "server", and "manager" or "worker", and perhaps "spare".
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
 	// releases has the release of the machine's "server", "runner" and "machine service", as far as they are known.
 	Releases  map[string]string `protobuf:"bytes,5,rep,name=releases,proto3" json:"releases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -3749,7 +3784,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb3\x06\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf6\x06\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -3776,7 +3811,10 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"impairment\x12=\n" +
 	"\frecovered_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\vrecoveredAt\x12\x1a\n" +
 	"\brelapses\x18\x17 \x01(\rR\brelapses\x12B\n" +
-	"\x0fauto_drained_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\rautoDrainedAt\"\xc8\x03\n" +
+	"\x0fauto_drained_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\rautoDrainedAt\x12%\n" +
+	"\vleads_swarm\x18\x19 \x01(\bB\x04\x88\xe1\x18\x02R\n" +
+	"leadsSwarm\x12\x1a\n" +
+	"\x05spare\x18\x1a \x01(\bB\x04\x88\xe1\x18\x02R\x05spare\"\xb0\x04\n" +
 	"\n" +
 	"Impairment\x128\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\".waypoint.machine.Impairment.CauseR\x05cause\x12\x1b\n" +
@@ -3784,7 +3822,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06urgent\x18\x04 \x01(\bR\x06urgent\x12\x1a\n" +
 	"\bisolates\x18\x05 \x01(\bR\bisolates\x12\x1c\n" +
-	"\toverruled\x18\x06 \x01(\bR\toverruled\"\xde\x01\n" +
+	"\toverruled\x18\x06 \x01(\bR\toverruled\"\xc6\x02\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -3797,7 +3835,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x12CAUSE_DOCKER_HANGS\x10\x06\x12\x15\n" +
 	"\x11CAUSE_DISK_STALLS\x10\a\x12\x18\n" +
 	"\x14CAUSE_DISK_READ_ONLY\x10\b\x12\x0f\n" +
-	"\vCAUSE_SWARM\x10\t\"\xbb\b\n" +
+	"\vCAUSE_SWARM\x10\t\x12\x1b\n" +
+	"\x11CAUSE_CONNECTIONS\x10\n" +
+	"\x1a\x04\x98\xe1\x18\x02\x12\x19\n" +
+	"\x0fCAUSE_PROCESSES\x10\v\x1a\x04\x98\xe1\x18\x02\x12\x16\n" +
+	"\fCAUSE_MEMORY\x10\f\x1a\x04\x98\xe1\x18\x02\x12\x16\n" +
+	"\fCAUSE_EGRESS\x10\r\x1a\x04\x98\xe1\x18\x02\"\xbb\b\n" +
 	"\x05Facts\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x127\n" +
 	"\tbooted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bbootedAt\x12-\n" +

@@ -552,7 +552,14 @@ type GetSwarmResponse struct {
 	Labels      []*machinepb.Labels    `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`                              // of the machines that have some
 	ServerAddrs []string               `protobuf:"bytes,5,rep,name=server_addrs,json=serverAddrs,proto3" json:"server_addrs,omitempty"` // of all members, sorted; nodes before release 0.4 send none
 	// routes are the IPv4 networks to which any machine has a route. A new swarm stays away from them. Only a job gets them.
-	Routes        []string `protobuf:"bytes,20,rep,name=routes,proto3" json:"routes,omitempty"`
+	Routes []string `protobuf:"bytes,20,rep,name=routes,proto3" json:"routes,omitempty"`
+	// spare is the machine that work which runs only once should avoid. It is empty if there is none, or if another
+	// machine is short of memory.
+	Spare string `protobuf:"bytes,21,opt,name=spare,proto3" json:"spare,omitempty"`
+	// isolated are the machines whose swarm traffic the others refuse, or are about to. They must not be managers.
+	Isolated []string `protobuf:"bytes,22,rep,name=isolated,proto3" json:"isolated,omitempty"`
+	// booted_at has the times at which the machines have booted, by their names.
+	BootedAt      map[string]*timestamppb.Timestamp `protobuf:"bytes,23,rep,name=booted_at,json=bootedAt,proto3" json:"booted_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -625,6 +632,27 @@ func (x *GetSwarmResponse) GetServerAddrs() []string {
 func (x *GetSwarmResponse) GetRoutes() []string {
 	if x != nil {
 		return x.Routes
+	}
+	return nil
+}
+
+func (x *GetSwarmResponse) GetSpare() string {
+	if x != nil {
+		return x.Spare
+	}
+	return ""
+}
+
+func (x *GetSwarmResponse) GetIsolated() []string {
+	if x != nil {
+		return x.Isolated
+	}
+	return nil
+}
+
+func (x *GetSwarmResponse) GetBootedAt() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.BootedAt
 	}
 	return nil
 }
@@ -2925,14 +2953,20 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"join_token\x18\x03 \x01(\tR\tjoinToken\x12,\n" +
 	"\x0fjoin_token_hash\x18\x04 \x01(\fB\x04\xf8\xe0\x18@R\rjoinTokenHash\"C\n" +
 	"\x0fGetSwarmRequest\x120\n" +
-	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xe3\x01\n" +
+	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\"\xce\x03\n" +
 	"\x10GetSwarmResponse\x12,\n" +
 	"\x05swarm\x18\x01 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\x12\x18\n" +
 	"\aservers\x18\x02 \x01(\rR\aservers\x12\x1a\n" +
 	"\bmanagers\x18\x03 \x03(\tR\bmanagers\x120\n" +
 	"\x06labels\x18\x04 \x03(\v2\x18.waypoint.machine.LabelsR\x06labels\x12!\n" +
 	"\fserver_addrs\x18\x05 \x03(\tR\vserverAddrs\x12\x16\n" +
-	"\x06routes\x18\x14 \x03(\tR\x06routes\"q\n" +
+	"\x06routes\x18\x14 \x03(\tR\x06routes\x12\x1a\n" +
+	"\x05spare\x18\x15 \x01(\tB\x04\x88\xe1\x18\x02R\x05spare\x12 \n" +
+	"\bisolated\x18\x16 \x03(\tB\x04\x88\xe1\x18\x02R\bisolated\x12R\n" +
+	"\tbooted_at\x18\x17 \x03(\v2/.waypoint.runner.GetSwarmResponse.BootedAtEntryB\x04\x88\xe1\x18\x02R\bbootedAt\x1aW\n" +
+	"\rBootedAtEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"q\n" +
 	"\x0fSetSwarmRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12,\n" +
 	"\x05swarm\x18\x02 \x01(\v2\x16.waypoint.runner.SwarmR\x05swarm\"\x12\n" +
@@ -3145,7 +3179,7 @@ func file_api_runnerpb_runner_proto_rawDescGZIP() []byte {
 }
 
 var file_api_runnerpb_runner_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_api_runnerpb_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_api_runnerpb_runner_proto_goTypes = []any{
 	(State)(0),                         // 0: waypoint.runner.State
 	(SwarmRole)(0),                     // 1: waypoint.runner.SwarmRole
@@ -3185,114 +3219,117 @@ var file_api_runnerpb_runner_proto_goTypes = []any{
 	(*Finished)(nil),                   // 35: waypoint.runner.Finished
 	(*Move)(nil),                       // 36: waypoint.runner.Move
 	nil,                                // 37: waypoint.runner.Runner.LabelsEntry
-	nil,                                // 38: waypoint.runner.Assign.ProjectVariablesEntry
-	(*versionpb.Build)(nil),            // 39: waypoint.version.Build
-	(*timestamppb.Timestamp)(nil),      // 40: google.protobuf.Timestamp
-	(*deploymentpb.Fence)(nil),         // 41: waypoint.deployment.Fence
-	(*machinepb.Labels)(nil),           // 42: waypoint.machine.Labels
-	(*jobpb.Stage)(nil),                // 43: waypoint.job.Stage
-	(jobpb.State)(0),                   // 44: waypoint.job.State
-	(*jobpb.Report)(nil),               // 45: waypoint.job.Report
-	(*errpb.Advice)(nil),               // 46: waypoint.err.Advice
-	(*deploymentpb.EphemeralData)(nil), // 47: waypoint.deployment.EphemeralData
-	(*jobpb.Job)(nil),                  // 48: waypoint.job.Job
-	(*durationpb.Duration)(nil),        // 49: google.protobuf.Duration
-	(*gitpb.Source)(nil),               // 50: waypoint.git.Source
-	(*projectpb.Files)(nil),            // 51: waypoint.project.Files
-	(*deploymentpb.Volume)(nil),        // 52: waypoint.deployment.Volume
-	(*apppb.Ref)(nil),                  // 53: waypoint.app.Ref
-	(*projectpb.Predecessor)(nil),      // 54: waypoint.project.Predecessor
-	(*projectpb.Allowances)(nil),       // 55: waypoint.project.Allowances
-	(*jobpb.Target)(nil),               // 56: waypoint.job.Target
-	(*previewpb.Preview)(nil),          // 57: waypoint.preview.Preview
-	(*previewpb.Settings)(nil),         // 58: waypoint.preview.Settings
-	(*projectpb.Fork)(nil),             // 59: waypoint.project.Fork
-	(*projectpb.Protection)(nil),       // 60: waypoint.project.Protection
+	nil,                                // 38: waypoint.runner.GetSwarmResponse.BootedAtEntry
+	nil,                                // 39: waypoint.runner.Assign.ProjectVariablesEntry
+	(*versionpb.Build)(nil),            // 40: waypoint.version.Build
+	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
+	(*deploymentpb.Fence)(nil),         // 42: waypoint.deployment.Fence
+	(*machinepb.Labels)(nil),           // 43: waypoint.machine.Labels
+	(*jobpb.Stage)(nil),                // 44: waypoint.job.Stage
+	(jobpb.State)(0),                   // 45: waypoint.job.State
+	(*jobpb.Report)(nil),               // 46: waypoint.job.Report
+	(*errpb.Advice)(nil),               // 47: waypoint.err.Advice
+	(*deploymentpb.EphemeralData)(nil), // 48: waypoint.deployment.EphemeralData
+	(*jobpb.Job)(nil),                  // 49: waypoint.job.Job
+	(*durationpb.Duration)(nil),        // 50: google.protobuf.Duration
+	(*gitpb.Source)(nil),               // 51: waypoint.git.Source
+	(*projectpb.Files)(nil),            // 52: waypoint.project.Files
+	(*deploymentpb.Volume)(nil),        // 53: waypoint.deployment.Volume
+	(*apppb.Ref)(nil),                  // 54: waypoint.app.Ref
+	(*projectpb.Predecessor)(nil),      // 55: waypoint.project.Predecessor
+	(*projectpb.Allowances)(nil),       // 56: waypoint.project.Allowances
+	(*jobpb.Target)(nil),               // 57: waypoint.job.Target
+	(*previewpb.Preview)(nil),          // 58: waypoint.preview.Preview
+	(*previewpb.Settings)(nil),         // 59: waypoint.preview.Settings
+	(*projectpb.Fork)(nil),             // 60: waypoint.project.Fork
+	(*projectpb.Protection)(nil),       // 61: waypoint.project.Protection
 }
 var file_api_runnerpb_runner_proto_depIdxs = []int32{
 	37, // 0: waypoint.runner.Runner.labels:type_name -> waypoint.runner.Runner.LabelsEntry
 	0,  // 1: waypoint.runner.Runner.state:type_name -> waypoint.runner.State
-	39, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
-	40, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
-	40, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
+	40, // 2: waypoint.runner.Runner.build:type_name -> waypoint.version.Build
+	41, // 3: waypoint.runner.Runner.attached_at:type_name -> google.protobuf.Timestamp
+	41, // 4: waypoint.runner.Runner.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 5: waypoint.runner.Runner.swarm_role:type_name -> waypoint.runner.SwarmRole
 	3,  // 6: waypoint.runner.Runner.services:type_name -> waypoint.runner.ServiceReport
 	4,  // 7: waypoint.runner.ServiceReport.fixed_servers:type_name -> waypoint.runner.FixedServers
-	41, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	42, // 8: waypoint.runner.GetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
 	5,  // 9: waypoint.runner.GetSwarmResponse.swarm:type_name -> waypoint.runner.Swarm
-	42, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
-	41, // 11: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
-	5,  // 12: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
-	2,  // 13: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
-	13, // 14: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
-	15, // 15: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
-	16, // 16: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
-	17, // 17: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
-	18, // 18: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
-	19, // 19: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
-	20, // 20: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
-	22, // 21: waypoint.runner.Up.looked:type_name -> waypoint.runner.Looked
-	2,  // 22: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
-	14, // 23: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
-	41, // 24: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
-	41, // 25: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
-	41, // 26: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
-	41, // 27: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
-	43, // 28: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
-	41, // 29: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
-	44, // 30: waypoint.runner.Finish.state:type_name -> waypoint.job.State
-	45, // 31: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
-	46, // 32: waypoint.runner.Finish.advice:type_name -> waypoint.err.Advice
-	23, // 33: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
-	47, // 34: waypoint.runner.Disks.ephemeral:type_name -> waypoint.deployment.EphemeralData
-	47, // 35: waypoint.runner.Looked.ephemeral:type_name -> waypoint.deployment.EphemeralData
-	26, // 36: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
-	28, // 37: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
-	33, // 38: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
-	34, // 39: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
-	35, // 40: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
-	36, // 41: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
-	25, // 42: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
-	21, // 43: waypoint.runner.Down.look:type_name -> waypoint.runner.Look
-	41, // 44: waypoint.runner.Keep.fence:type_name -> waypoint.deployment.Fence
-	27, // 45: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
-	41, // 46: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
-	48, // 47: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
-	49, // 48: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
-	38, // 49: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
-	50, // 50: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
-	29, // 51: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
-	51, // 52: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
-	51, // 53: waypoint.runner.Assign.added_files:type_name -> waypoint.project.Files
-	52, // 54: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
-	53, // 55: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
-	54, // 56: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
-	31, // 57: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
-	55, // 58: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
-	30, // 59: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
-	56, // 60: waypoint.runner.Registration.last_backup:type_name -> waypoint.job.Target
-	57, // 61: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
-	58, // 62: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
-	59, // 63: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
-	60, // 64: waypoint.runner.Registration.protection:type_name -> waypoint.project.Protection
-	32, // 65: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
-	41, // 66: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
-	41, // 67: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
-	41, // 68: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
-	41, // 69: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
-	10, // 70: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
-	6,  // 71: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
-	8,  // 72: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
-	12, // 73: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
-	11, // 74: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
-	7,  // 75: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
-	9,  // 76: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
-	24, // 77: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
-	74, // [74:78] is the sub-list for method output_type
-	70, // [70:74] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	43, // 10: waypoint.runner.GetSwarmResponse.labels:type_name -> waypoint.machine.Labels
+	38, // 11: waypoint.runner.GetSwarmResponse.booted_at:type_name -> waypoint.runner.GetSwarmResponse.BootedAtEntry
+	42, // 12: waypoint.runner.SetSwarmRequest.fence:type_name -> waypoint.deployment.Fence
+	5,  // 13: waypoint.runner.SetSwarmRequest.swarm:type_name -> waypoint.runner.Swarm
+	2,  // 14: waypoint.runner.ListResponse.runners:type_name -> waypoint.runner.Runner
+	13, // 15: waypoint.runner.Up.hello:type_name -> waypoint.runner.Hello
+	15, // 16: waypoint.runner.Up.output:type_name -> waypoint.runner.Output
+	16, // 17: waypoint.runner.Up.renew:type_name -> waypoint.runner.Renew
+	17, // 18: waypoint.runner.Up.stage:type_name -> waypoint.runner.Stage
+	18, // 19: waypoint.runner.Up.finish:type_name -> waypoint.runner.Finish
+	19, // 20: waypoint.runner.Up.goodbye:type_name -> waypoint.runner.Goodbye
+	20, // 21: waypoint.runner.Up.disks:type_name -> waypoint.runner.Disks
+	22, // 22: waypoint.runner.Up.looked:type_name -> waypoint.runner.Looked
+	2,  // 23: waypoint.runner.Hello.runner:type_name -> waypoint.runner.Runner
+	14, // 24: waypoint.runner.Hello.work:type_name -> waypoint.runner.Work
+	42, // 25: waypoint.runner.Work.fence:type_name -> waypoint.deployment.Fence
+	42, // 26: waypoint.runner.Output.fence:type_name -> waypoint.deployment.Fence
+	42, // 27: waypoint.runner.Renew.fences:type_name -> waypoint.deployment.Fence
+	42, // 28: waypoint.runner.Stage.fence:type_name -> waypoint.deployment.Fence
+	44, // 29: waypoint.runner.Stage.stage:type_name -> waypoint.job.Stage
+	42, // 30: waypoint.runner.Finish.fence:type_name -> waypoint.deployment.Fence
+	45, // 31: waypoint.runner.Finish.state:type_name -> waypoint.job.State
+	46, // 32: waypoint.runner.Finish.report:type_name -> waypoint.job.Report
+	47, // 33: waypoint.runner.Finish.advice:type_name -> waypoint.err.Advice
+	23, // 34: waypoint.runner.Disks.disks:type_name -> waypoint.runner.Disk
+	48, // 35: waypoint.runner.Disks.ephemeral:type_name -> waypoint.deployment.EphemeralData
+	48, // 36: waypoint.runner.Looked.ephemeral:type_name -> waypoint.deployment.EphemeralData
+	26, // 37: waypoint.runner.Down.welcome:type_name -> waypoint.runner.Welcome
+	28, // 38: waypoint.runner.Down.assign:type_name -> waypoint.runner.Assign
+	33, // 39: waypoint.runner.Down.cancel:type_name -> waypoint.runner.Cancel
+	34, // 40: waypoint.runner.Down.renewed:type_name -> waypoint.runner.Renewed
+	35, // 41: waypoint.runner.Down.finished:type_name -> waypoint.runner.Finished
+	36, // 42: waypoint.runner.Down.move:type_name -> waypoint.runner.Move
+	25, // 43: waypoint.runner.Down.keep:type_name -> waypoint.runner.Keep
+	21, // 44: waypoint.runner.Down.look:type_name -> waypoint.runner.Look
+	42, // 45: waypoint.runner.Keep.fence:type_name -> waypoint.deployment.Fence
+	27, // 46: waypoint.runner.Welcome.resume:type_name -> waypoint.runner.Resume
+	42, // 47: waypoint.runner.Resume.fence:type_name -> waypoint.deployment.Fence
+	49, // 48: waypoint.runner.Assign.job:type_name -> waypoint.job.Job
+	50, // 49: waypoint.runner.Assign.lease:type_name -> google.protobuf.Duration
+	39, // 50: waypoint.runner.Assign.project_variables:type_name -> waypoint.runner.Assign.ProjectVariablesEntry
+	51, // 51: waypoint.runner.Assign.git:type_name -> waypoint.git.Source
+	29, // 52: waypoint.runner.Assign.registration:type_name -> waypoint.runner.Registration
+	52, // 53: waypoint.runner.Assign.files:type_name -> waypoint.project.Files
+	52, // 54: waypoint.runner.Assign.added_files:type_name -> waypoint.project.Files
+	53, // 55: waypoint.runner.Registration.volumes:type_name -> waypoint.deployment.Volume
+	54, // 56: waypoint.runner.Registration.backed_up:type_name -> waypoint.app.Ref
+	55, // 57: waypoint.runner.Registration.predecessor:type_name -> waypoint.project.Predecessor
+	31, // 58: waypoint.runner.Registration.deployed:type_name -> waypoint.runner.Deployed
+	56, // 59: waypoint.runner.Registration.allowances:type_name -> waypoint.project.Allowances
+	30, // 60: waypoint.runner.Registration.isolation:type_name -> waypoint.runner.Isolation
+	57, // 61: waypoint.runner.Registration.last_backup:type_name -> waypoint.job.Target
+	58, // 62: waypoint.runner.Registration.preview:type_name -> waypoint.preview.Preview
+	59, // 63: waypoint.runner.Registration.previews:type_name -> waypoint.preview.Settings
+	60, // 64: waypoint.runner.Registration.fork:type_name -> waypoint.project.Fork
+	61, // 65: waypoint.runner.Registration.protection:type_name -> waypoint.project.Protection
+	32, // 66: waypoint.runner.Deployed.apps:type_name -> waypoint.runner.DeployedApp
+	42, // 67: waypoint.runner.Cancel.fence:type_name -> waypoint.deployment.Fence
+	42, // 68: waypoint.runner.Renewed.fences:type_name -> waypoint.deployment.Fence
+	42, // 69: waypoint.runner.Renewed.refused:type_name -> waypoint.deployment.Fence
+	42, // 70: waypoint.runner.Finished.fence:type_name -> waypoint.deployment.Fence
+	41, // 71: waypoint.runner.GetSwarmResponse.BootedAtEntry.value:type_name -> google.protobuf.Timestamp
+	10, // 72: waypoint.runner.RunnerService.List:input_type -> waypoint.runner.ListRequest
+	6,  // 73: waypoint.runner.RunnerService.GetSwarm:input_type -> waypoint.runner.GetSwarmRequest
+	8,  // 74: waypoint.runner.RunnerService.SetSwarm:input_type -> waypoint.runner.SetSwarmRequest
+	12, // 75: waypoint.runner.RunnerService.Session:input_type -> waypoint.runner.Up
+	11, // 76: waypoint.runner.RunnerService.List:output_type -> waypoint.runner.ListResponse
+	7,  // 77: waypoint.runner.RunnerService.GetSwarm:output_type -> waypoint.runner.GetSwarmResponse
+	9,  // 78: waypoint.runner.RunnerService.SetSwarm:output_type -> waypoint.runner.SetSwarmResponse
+	24, // 79: waypoint.runner.RunnerService.Session:output_type -> waypoint.runner.Down
+	76, // [76:80] is the sub-list for method output_type
+	72, // [72:76] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_api_runnerpb_runner_proto_init() }
@@ -3329,7 +3366,7 @@ func file_api_runnerpb_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_runnerpb_runner_proto_rawDesc), len(file_api_runnerpb_runner_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
