@@ -227,6 +227,9 @@ func (a *Agent) join(ctx context.Context, cfg Config, settings cluster.Config) e
 // Ready is closed when the node serves and has caught up.
 func (a *Agent) Ready() <-chan struct{} { return a.cluster.Membership.Ready() }
 
+// Check fails if the node hangs. It waits for that until ctx ends.
+func (a *Agent) Check(ctx context.Context) error { return a.cluster.Consensus.Replica.Check(ctx) }
+
 // Info describes the node. The description is complete once the node is ready.
 func (a *Agent) Info() Info {
 	self := a.cluster.Self

@@ -153,7 +153,7 @@ func hasNews(before, now *machinepb.Facts) bool {
 	isSameSystem := before.GetRebootRequired() == now.GetRebootRequired() &&
 		proto.Equal(before.GetPackages(), now.GetPackages())
 	return !isSameNetwork || !isSameConfinement || !isSameUse || before.GetProblem() != now.GetProblem() ||
-		!isSameSystem || hasStoreNews(before.GetStore(), now.GetStore())
+		!isSameSystem || before.LacksMemory() != now.LacksMemory() || hasStoreNews(before.GetStore(), now.GetStore())
 }
 
 // hasStoreNews reports whether the facts of a store differ, apart from small changes of its use and its limit.

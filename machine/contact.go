@@ -3,7 +3,10 @@ package machine
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -11,24 +14,30 @@ import (
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/link"
+	"waypoint/internal/pace"
 	"waypoint/machine/deadconn"
 	"waypoint/machine/docker"
 	"waypoint/machine/limits"
 	"waypoint/machine/observe"
+	"waypoint/machine/pressure"
 )
 
 // managerPort is the port of the swarm's managers.
 const managerPort = 2377
+
+// managerConnections are Docker's own connections to the managers.
+func managerConnections() deadconn.Namespace {
+	return deadconn.Namespace{Name: "the swarm", Path: "/proc/self/ns/net", Ports: []uint16{managerPort}}
+}
 
 // newReaper returns a reaper for the containers in the swarm's networks, and for Docker's own connections to managers.
 // The swarm's leader would keep its connection to a lost manager, on which Linux repeats packets up to two minutes
 // apart. Until the next packet, a manager that has returned would not hear from the leader.
 func newReaper(logger hclog.Logger) *deadconn.Reaper {
 	overlays := &docker.Overlays{}
-	swarm := deadconn.Namespace{Name: "the swarm", Path: "/proc/self/ns/net", Ports: []uint16{managerPort}}
 	namespaces := func(ctx context.Context) ([]deadconn.Namespace, error) {
 		containers, err := overlays.Namespaces(ctx)
-		return append(containers, swarm), err
+		return append(containers, managerConnections()), err
 	}
 	return deadconn.New(deadconn.Config{Namespaces: namespaces, Timing: deadconn.DefaultTiming(), Logger: logger})
 }
@@ -42,8 +51,62 @@ func newObserver(s *Service) *observe.Observer {
 	}
 	if limits.IsOwnMachine() {
 		cfg.DockerRuns = docker.Runs
+		cfg.Shortage = newShortageFinder(func() { s.memoryChanged.put(struct{}{}) })
+		cfg.DialAsContainer = docker.DialAsContainer
 	}
 	return observe.New(cfg)
+}
+
+// newShortageFinder returns observe.Config.Shortage. That calls onLack when the memory begins to run out, which the
+// cluster must hear before the machine is too slow to tell it.
+func newShortageFinder(onLack func()) func() linkpb.Observation_Shortage {
+	var memory pressure.Exhaustion
+	lacked := false
+	return func() linkpb.Observation_Shortage {
+		info := readText("/proc/meminfo")
+		lacks := memoryFacts(info).LacksMemory()
+		if lacks && !lacked {
+			onLack()
+		}
+		lacked = lacks
+
+		switch {
+		case memory.IsExhausted(time.Now(), info, readText("/proc/pressure/memory")):
+			return linkpb.Observation_SHORTAGE_MEMORY
+		case !observe.CanStartProcess():
+			return linkpb.Observation_SHORTAGE_PROCESSES
+		}
+		return linkpb.Observation_SHORTAGE_UNSPECIFIED
+	}
+}
+
+// followSwarmLeader tells the observer whether this machine leads the swarm. After an election, it aborts Docker's
+// connections to a former leader that is lost, for which the engine would wait some seconds before it starts anything.
+// An earlier abort would only make the engine lengthen the pauses between its tries.
+func (s *Service) followSwarmLeader(ctx context.Context) error {
+	var former netip.Addr
+	found := func(leader docker.Leader) {
+		s.observer.SetLeadsSwarm(leader.IsSelf)
+		if !leader.Addr.IsValid() || leader.Addr == former {
+			return
+		}
+
+		if former.IsValid() && s.observer.Misses(former) {
+			if err := s.reaper.AbortTo(managerConnections(), former); err != nil {
+				s.cfg.Logger.Debug("failed to abort the connections to the swarm's former leader", "error", err)
+			}
+		}
+		former = leader.Addr
+	}
+
+	for range pace.Attempts(ctx, time.Second) {
+		err := docker.FollowLeader(ctx, docker.Engine{}, found)
+		found(docker.Leader{})
+		if !errors.Is(err, docker.ErrStopped) && ctx.Err() == nil {
+			s.cfg.Logger.Debug("failed to follow the swarm's leader", "error", err)
+		}
+	}
+	return ctx.Err()
 }
 
 // Observation returns what the service sees of its machine and of the others. It waits for nothing.
@@ -65,6 +128,7 @@ func (s *Service) followPeers(ctx context.Context) error {
 		select {
 		case wish := <-s.accepted:
 			s.observer.SetPeers(peersOf(wish))
+			s.observer.SetServers(otherServers(wish))
 			now := standingsOf(wish)
 			if hasNewBlock(last, now) {
 				s.reaper.Hurry()
@@ -101,6 +165,18 @@ func peersOf(wish *machinepb.WatchResponse) (peers []observe.Peer) {
 		}
 	}
 	return peers
+}
+
+// otherServers returns the addresses of the servers on the other machines. Containers have only IPv4.
+func otherServers(wish *machinepb.WatchResponse) (addrs []netip.AddrPort) {
+	for _, text := range wish.GetServerAddrs() {
+		addr, err := netip.ParseAddrPort(text)
+		isThere := func(peer *machinepb.Peer) bool { return peer.GetAddr() == addr.Addr().String() && !peer.GetDown() }
+		if err == nil && addr.Addr().Is4() && slices.ContainsFunc(wish.GetPeers(), isThere) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 func standingsOf(wish *machinepb.WatchResponse) (all []standing) {

@@ -13,6 +13,7 @@ import (
 
 	"waypoint/internal/hostnet"
 	"waypoint/internal/pace"
+	"waypoint/internal/task"
 	"waypoint/machine/docker"
 	"waypoint/machine/limits"
 	"waypoint/machine/observe"
@@ -22,6 +23,8 @@ const (
 	surveyInterval = 15 * time.Second
 	surveyTimeout  = 10 * time.Second
 	hangTimeout    = 5 * time.Second
+	// heartbeatTime covers a heartbeat of the swarm's leader, which sends one each second.
+	heartbeatTime = 3 * time.Second
 	// memberMemory is how long a member may be missing from incomplete surveys. It covers a reboot.
 	memberMemory = 10 * time.Minute
 	// firstRepairPause is the least time between two restarts of the engine. It doubles with each restart.
@@ -41,8 +44,7 @@ type survey struct {
 	ready map[string]netip.AddrPort
 	// hangs is true if the engine has not even answered what needs no swarm.
 	hangs bool
-	// leads is true if the engine is the swarm's leader. Missing has the host names of the nodes that have lost contact.
-	leads   bool
+	// missing has the host names of the nodes that have lost contact. Only the swarm's leader knows them.
 	missing []string
 }
 
@@ -56,9 +58,7 @@ func (s *Service) watchEngine(ctx context.Context) error {
 			s.cfg.Logger.Debug("failed to ask the Docker engine for its swarm", "error", err)
 		}
 		s.surveys.put(found)
-		s.observer.SetEngine(observe.Engine{
-			Hangs: found.hangs, DataDir: found.dirs.Data, LeadsSwarm: found.leads, SwarmMisses: found.missing,
-		})
+		s.observer.SetEngine(observe.Engine{Hangs: found.hangs, DataDir: found.dirs.Data, SwarmMisses: found.missing})
 		namespaces, _ := overlays.Namespaces(ctx) // After an error, they are the last known ones.
 		s.swarmFaults.put(swarmFaults{
 			hiddenSubnets: hiddenSubnets(namespaces, hostnet.Routes()),
@@ -174,6 +174,7 @@ func askEngine(ctx context.Context, engine *client.Client) (survey, error) {
 func (s *survey) addNodes(ctx context.Context, engine *client.Client, ownID string) error {
 	nodes, err := engine.NodeList(ctx, client.NodeListOptions{})
 	s.ready = map[string]netip.AddrPort{}
+	leads := false
 	for _, node := range nodes.Items {
 		addr, invalid := parseAddr(node.Status.Addr)
 		if invalid == nil && !addr.IsLoopback() && node.Status.State == swarm.NodeStateReady {
@@ -182,13 +183,25 @@ func (s *survey) addNodes(ctx context.Context, engine *client.Client, ownID stri
 		s.add(node.Status.Addr)
 		if node.ManagerStatus != nil {
 			s.add(node.ManagerStatus.Addr)
-			s.leads = s.leads || (node.ID == ownID && node.ManagerStatus.Leader)
+			leads = leads || (node.ID == ownID && node.ManagerStatus.Leader)
 		}
 	}
-	if s.leads {
-		s.missing = missingHosts(nodes.Items)
+	if leads {
+		s.missing = confirmMissing(ctx, engine, missingHosts(nodes.Items))
 	}
 	return err
+}
+
+// confirmMissing returns those of some hosts that are still missing a moment later. A new leader counts each manager as
+// unreachable until its first heartbeat, and any leader so counts one that has just been promoted.
+func confirmMissing(ctx context.Context, engine *client.Client, hosts []string) []string {
+	if len(hosts) == 0 || task.Sleep(ctx, heartbeatTime) != nil {
+		return nil
+	}
+
+	nodes, _ := engine.NodeList(ctx, client.NodeListOptions{}) // An engine that has lost its quorum misses nobody.
+	again := missingHosts(nodes.Items)
+	return slices.DeleteFunc(hosts, func(host string) bool { return !slices.Contains(again, host) })
 }
 
 // missingHosts returns the sorted host names that have no node in contact with the swarm's leader. A machine that has

@@ -26,20 +26,16 @@ const (
 // readFacts returns what Linux says about the machine, and leaves out what it cannot read. DockerDir is where Docker
 // has its data, or empty.
 func readFacts(dockerDir string) *machinepb.Facts {
-	const kibibyte = 1024
-	memory := readText("/proc/meminfo")
-	facts := &machinepb.Facts{
-		BootId:               BootID(),
-		Build:                version.Build(),
-		System:               systemName(cmp.Or(readText("/etc/os-release"), readText("/usr/lib/os-release"))),
-		Arch:                 runtime.GOARCH,
-		Cpus:                 uint32(runtime.NumCPU()),
-		Addrs:                readAddrs(),
-		Routes:               reportedNetworks(hostnet.Routes()),
-		SshPorts:             readSSHPorts(),
-		MemoryBytes:          cgroup.Number(memory, "MemTotal:") * kibibyte,
-		MemoryAvailableBytes: cgroup.Number(memory, "MemAvailable:") * kibibyte,
-	}
+	facts := memoryFacts(readText("/proc/meminfo"))
+	facts.BootId = BootID()
+	facts.Build = version.Build()
+	facts.System = systemName(cmp.Or(readText("/etc/os-release"), readText("/usr/lib/os-release")))
+	facts.Arch = runtime.GOARCH
+	facts.Cpus = uint32(runtime.NumCPU())
+	facts.Addrs = readAddrs()
+	facts.Routes = reportedNetworks(hostnet.Routes())
+	facts.SshPorts = readSSHPorts()
+
 	if booted := cgroup.Number(readText("/proc/stat"), "btime "); booted > 0 {
 		facts.BootedAt = timestamppb.New(time.Unix(int64(booted), 0))
 	}
@@ -49,6 +45,15 @@ func readFacts(dockerDir string) *machinepb.Facts {
 	}
 	facts.RebootRequired = packages.RebootRequired(os.DirFS("/"), facts.GetBootedAt().AsTime())
 	return facts
+}
+
+// memoryFacts returns the facts that the text of /proc/meminfo has.
+func memoryFacts(info string) *machinepb.Facts {
+	const kibibyte = 1024
+	return &machinepb.Facts{
+		MemoryBytes:          cgroup.Number(info, "MemTotal:") * kibibyte,
+		MemoryAvailableBytes: cgroup.Number(info, "MemAvailable:") * kibibyte,
+	}
 }
 
 // BootID returns the kernel's ID of the running boot, or "".

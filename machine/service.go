@@ -34,7 +34,6 @@ import (
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/confined"
-	"waypoint/internal/pace"
 	"waypoint/internal/task"
 	"waypoint/machine/deadconn"
 	"waypoint/machine/fencing"
@@ -109,14 +108,16 @@ type Service struct {
 	packages  *packages.Updater
 
 	// The goroutines of Run tell each other the latest news through these channels.
-	wishes       latest[*machinepb.WatchResponse]
-	accepted     latest[*machinepb.WatchResponse]
-	surveys      latest[survey]
-	swarmFaults  latest[swarmFaults]
-	rulesChanged latest[struct{}]
-	facts        latest[*machinepb.Facts]
-	tcpPorts     latest[[]uint16]
-	portErrors   latest[error]
+	wishes        latest[*machinepb.WatchResponse]
+	accepted      latest[*machinepb.WatchResponse]
+	surveys       latest[survey]
+	swarmFaults   latest[swarmFaults]
+	rulesChanged  latest[struct{}]
+	memoryChanged latest[struct{}]
+	facts         latest[*machinepb.Facts]
+	tcpPorts      latest[[]uint16]
+	portErrors    latest[error]
+	checks        chan struct{} // unbuffered, so a value shows that keep has received it
 
 	keeper keeper
 }
@@ -150,25 +151,27 @@ type keeper struct {
 func New(cfg Config) *Service {
 	incidents := incident.NewLog(cfg.Logger)
 	s := &Service{
-		cfg:          cfg,
-		api:          machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
-		store:        store{dir: cfg.Dir},
-		ready:        make(chan struct{}),
-		reaper:       newReaper(cfg.Logger),
-		guard:        &guard.Guard{BuildsFile: confined.BuildsFile},
-		incidents:    incidents,
-		limits:       limits.New(cfg.Dir, incidents, cfg.Logger),
-		engine:       newEngineLimits(cfg, incidents),
-		packages:     packages.New(limits.IsOwnMachine(), cfg.Logger),
-		wishes:       newLatest[*machinepb.WatchResponse](),
-		accepted:     newLatest[*machinepb.WatchResponse](),
-		surveys:      newLatest[survey](),
-		swarmFaults:  newLatest[swarmFaults](),
-		rulesChanged: newLatest[struct{}](),
-		facts:        newLatest[*machinepb.Facts](),
-		tcpPorts:     newLatest[[]uint16](),
-		portErrors:   newLatest[error](),
-		keeper:       keeper{link: mesh.New(cfg.Logger)},
+		cfg:           cfg,
+		api:           machinepb.NewMachineServiceClient(cfg.Cluster.Conn()),
+		store:         store{dir: cfg.Dir},
+		ready:         make(chan struct{}),
+		reaper:        newReaper(cfg.Logger),
+		guard:         &guard.Guard{BuildsFile: confined.BuildsFile},
+		incidents:     incidents,
+		limits:        limits.New(cfg.Dir, incidents, cfg.Logger),
+		engine:        newEngineLimits(cfg, incidents),
+		packages:      packages.New(limits.IsOwnMachine(), cfg.Logger),
+		wishes:        newLatest[*machinepb.WatchResponse](),
+		accepted:      newLatest[*machinepb.WatchResponse](),
+		surveys:       newLatest[survey](),
+		swarmFaults:   newLatest[swarmFaults](),
+		rulesChanged:  newLatest[struct{}](),
+		memoryChanged: newLatest[struct{}](),
+		facts:         newLatest[*machinepb.Facts](),
+		tcpPorts:      newLatest[[]uint16](),
+		portErrors:    newLatest[error](),
+		checks:        make(chan struct{}),
+		keeper:        keeper{link: mesh.New(cfg.Logger)},
 	}
 	s.observer = newObserver(s)
 	s.fence = &fencing.Fence{
@@ -182,6 +185,21 @@ func New(cfg Config) *Service {
 // Ready is closed when the service has tried to apply what it keeps on disk. That needs neither a server nor Docker.
 func (s *Service) Ready() <-chan struct{} { return s.ready }
 
+// Check returns nil if the service can still observe its machine and change it. It waits until ctx ends for that.
+func (s *Service) Check(ctx context.Context) error {
+	// No restart mends a disk, and only this process can tell the cluster of it.
+	if s.Observation().GetDisk() != linkpb.Observation_DISK_UNSPECIFIED {
+		return nil
+	}
+
+	select {
+	case s.checks <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return errors.New("the service no longer applies what the cluster wants")
+	}
+}
+
 // Run runs the service until ctx ends. No failure ends it, because the mesh may depend on this process; failures are
 // logged and reported instead. The interface and the rules stay when Run returns.
 func (s *Service) Run(ctx context.Context) error {
@@ -194,7 +212,7 @@ func (s *Service) Run(ctx context.Context) error {
 	close(s.ready)
 	return task.Run(ctx, s.keep, s.follow, s.report, s.watchEngine, s.watchRules, s.openPorts, s.keepLimits,
 		s.followPeers, s.observer.Run, s.fence.Run, s.syncImages, s.repairTunnels, s.reaper.Run, s.guard.Run, s.engine.run,
-		s.routeVisitors, s.packages.Run, s.serveLayers, s.cfg.Volumes.Run)
+		s.routeVisitors, s.followSwarmLeader, s.packages.Run, s.serveLayers, s.cfg.Volumes.Run)
 }
 
 func (s *Service) keepLimits(ctx context.Context) error {
@@ -246,6 +264,9 @@ func (s *Service) keep(ctx context.Context) error {
 			}
 			k.table.Doubt()
 			k.marks.Doubt()
+		case <-s.checks:
+			continue
+		case <-s.memoryChanged:
 		case <-timer.C:
 		case <-ctx.Done():
 			return ctx.Err()
@@ -403,20 +424,6 @@ func (s *Service) noteProblem(err error) string {
 	}
 	s.keeper.problem = problem
 	return problem
-}
-
-// watchRules has the own firewall rules checked whenever somebody changes the machine's rules.
-func (s *Service) watchRules(ctx context.Context) error {
-	changed := func() { s.rulesChanged.put(struct{}{}) }
-	for range pace.Attempts(ctx, retryInterval) {
-		err := firewall.Watch(ctx, changed)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		s.cfg.Logger.Warn("changes to the firewall are noticed late", "error", err)
-		changed()
-	}
-	return ctx.Err()
 }
 
 // latest is a channel with one sender, whose receiver gets only the newest value.

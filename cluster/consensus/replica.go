@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"waypoint/cluster/raftnet"
 	"waypoint/cluster/raftstore"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 	"waypoint/protocol"
 )
 
@@ -142,6 +144,25 @@ func (r *Replica) Servers() []raft.Server {
 		return nil
 	}
 	return future.Configuration().Servers
+}
+
+// Check waits until Raft's main loop has taken a call and the state can be read, which shows that neither is stuck.
+// A server without a leader passes, since no restart would bring one.
+func (r *Replica) Check(ctx context.Context) error {
+	answered := make(chan struct{})
+	ask := func() {
+		defer close(answered)
+		_ = r.Raft.VerifyLeader().Error() // A follower's refusal is an answer too.
+		r.store.Meta()
+	}
+	task.Start(ask, func(error) {})
+
+	select {
+	case <-answered:
+		return nil
+	case <-ctx.Done():
+		return errors.New("the state machine or Raft does not answer")
+	}
 }
 
 // ContactWindow is how recent an answer of a peer must be for it to count as

@@ -76,6 +76,7 @@ type Runner interface {
 type Node interface {
 	Run(ctx context.Context) error
 	Ready() <-chan struct{}
+	Check(ctx context.Context) error
 	Info() agent.Info
 }
 

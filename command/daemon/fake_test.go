@@ -18,6 +18,8 @@ func (n *fakeNode) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
+func (n *fakeNode) Check(context.Context) error { return nil }
+
 func (n *fakeNode) Ready() <-chan struct{} { return n.ready }
 
 func (n *fakeNode) Info() agent.Info { return n.info }

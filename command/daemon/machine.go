@@ -121,6 +121,7 @@ func (s *machineSettings) run(ctx context.Context, env *cli.Env) error {
 	p := process{
 		run:    service.Run,
 		ready:  service.Ready(),
+		check:  service.Check,
 		logger: logger,
 		status: func() string { return ready },
 		show: func() error {

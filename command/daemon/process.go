@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"waypoint/command/cli"
+	"waypoint/internal/pace"
 	"waypoint/internal/sdnotify"
 	"waypoint/internal/task"
 )
@@ -21,6 +22,8 @@ type process struct {
 	show   func() error    // tells the user that the daemon is ready
 	status func() string   // returns one line for systemd that says that the daemon is ready
 	reload func() error    // reads the settings again, and applies the changes
+	// check fails, or waits until its context ends, if the daemon hangs. It may be nil.
+	check  func(context.Context) error
 	logger hclog.Logger
 }
 
@@ -33,10 +36,7 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 	defer cancelStopNotice()
 	stopReloading := env.OnSignal(func(os.Signal) { p.reloadSettings(env) }, syscall.SIGHUP)
 	defer stopReloading()
-	var watchdog <-chan time.Time
-	if interval := sdnotify.Watchdog(env.Getenv); interval > 0 {
-		watchdog = time.Tick(interval / 2)
-	}
+	defer p.answerWatchdog(ctx, env)()
 	done := make(chan error, 1)
 	go func() { done <- p.run(ctx) }()
 	var showErr error
@@ -46,8 +46,6 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 		case <-ready:
 			ready = nil
 			showErr = p.showReady(env)
-		case <-watchdog:
-			p.notify(env, sdnotify.Alive)
 		case err := <-done:
 			// A node that stops right after its first start must still say where the first user token is.
 			if ready != nil && task.IsClosed(p.ready) {
@@ -60,6 +58,40 @@ func (p *process) serve(ctx context.Context, env *cli.Env) error {
 			return errors.Join(err, showErr)
 		}
 	}
+}
+
+// answerWatchdog tells systemd after each check that the daemon works, until the result is called.
+func (p *process) answerWatchdog(ctx context.Context, env *cli.Env) (stop func()) {
+	const checks = 4 // within the watchdog's interval, so that one slow check restarts nothing
+	pause := sdnotify.Watchdog(env.Getenv) / checks
+	if pause <= 0 {
+		return func() {}
+	}
+
+	// Nobody waits for this goroutine, because a check may hang on the daemon's locks.
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
+	answer := func() {
+		for range pace.Ticks(watching, pause) {
+			if err := p.checkWithin(ctx, pause); err != nil {
+				p.logger.Error("this process hangs, and systemd will restart it if that lasts", "error", err)
+				continue
+			}
+			p.notify(env, sdnotify.Alive)
+		}
+	}
+	task.Start(answer, func(err error) { p.logger.Error("failed to check this process", "error", err) })
+	return stop
+}
+
+// checkWithin checks a daemon that is neither starting nor stopping. For those, systemd has other limits.
+func (p *process) checkWithin(ctx context.Context, limit time.Duration) error {
+	if p.check == nil || !task.IsClosed(p.ready) || ctx.Err() != nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return p.check(ctx)
 }
 
 func (p *process) showReady(env *cli.Env) error {

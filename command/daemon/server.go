@@ -137,6 +137,7 @@ func (s *serverSettings) run(ctx context.Context, env *cli.Env) error {
 	p := process{
 		run:    node.Run,
 		ready:  node.Ready(),
+		check:  node.Check,
 		logger: logger,
 		status: func() string { return "Node " + node.Info().Name + " is ready at " + node.Info().Addr },
 		show: func() error {

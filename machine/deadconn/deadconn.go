@@ -202,6 +202,15 @@ func (r *Reaper) check(n Namespace, known records) records {
 	return next
 }
 
+// AbortTo aborts the checked connections of a namespace to one address at once, because it is known to be gone.
+func (r *Reaper) AbortTo(n Namespace, remote netip.Addr) error {
+	sockets, err := listSockets(n.Path)
+	if err != nil {
+		return err
+	}
+	return r.abort(n, slices.DeleteFunc(sockets, func(s socket) bool { return s.remote != remote || !n.covers(s) }))
+}
+
 // abort makes the calls of the sockets' owners fail.
 func (r *Reaper) abort(n Namespace, dead []socket) error {
 	if len(dead) == 0 {

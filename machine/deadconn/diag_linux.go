@@ -4,17 +4,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
-	"runtime"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"waypoint/internal/task"
+	"waypoint/machine/netns"
 )
 
 // waitingStates are the states of TCP in which an app can wait for the other end.
@@ -121,37 +118,6 @@ func (d diagRequest) send(path string, kind, flags int) (messages [][]byte, err 
 		}
 		return err
 	}
-	var thread task.WaitGroup
-	thread.Go(func() { err = inNamespace(path, execute) })
-	thread.Wait()
+	err = netns.Do(path, execute)
 	return messages, err
-}
-
-// inNamespace calls fn in a network namespace. The caller's goroutine must end afterward, because that also ends a
-// thread that could not return to its own namespace.
-func inNamespace(path string, fn func() error) error {
-	own, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return err
-	}
-	defer own.Close()
-	other, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer other.Close()
-	runtime.LockOSThread()
-	if err := unix.Setns(int(other.Fd()), unix.CLONE_NEWNET); err != nil {
-		runtime.UnlockOSThread()
-		if errors.Is(err, unix.EINVAL) {
-			return fs.ErrNotExist // The file remains for a while after its namespace was unmounted.
-		}
-		return fmt.Errorf("enter the network namespace, which the unit must allow with RestrictNamespaces=net: %w", err)
-	}
-	failure := fn()
-	if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
-		return fmt.Errorf("leave the network namespace: %w", err)
-	}
-	runtime.UnlockOSThread()
-	return failure
 }

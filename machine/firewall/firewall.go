@@ -1,7 +1,7 @@
 // Package firewall closes the ports of the Docker swarm to all but the cluster's machines, and the machines to confined
-// containers. It keeps nftables tables of its own with the program nft, and touches no other table. A packet must pass
+// containers. It keeps nftables tables of its own with the program nft, and changes no other rule. A packet must pass
 // all tables, so the rules of Docker, ufw and firewalld apply as before. Frontend opens the ports of apps in the latter
-// two.
+// two, and DockerRules restores those of Docker after a flush.
 //
 // The package must not know where its rules come from.
 //
@@ -15,7 +15,7 @@
 // volume's apps.
 //
 // A drained machine with a broken link is isolated: the others refuse all of the swarm's traffic with it. So the swarm
-// sees a machine that is off, which it copes with, and elects another leader if necessary. It has no command for that.
+// sees a machine that is off, which it copes with. It has no command for that.
 package firewall
 
 import (

@@ -3,13 +3,13 @@ package mesh
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl"
 
-	"waypoint/internal/clock"
 	"waypoint/internal/hostnet"
 )
 
@@ -18,6 +18,7 @@ type Link struct {
 	logger    hclog.Logger
 	userspace *userspace // nil unless wireguard-go runs in this process
 	peers     []Peer     // the peers that the interface has got from this process
+	sessions  sessions
 }
 
 // New returns a Link, and changes nothing yet.
@@ -147,14 +148,16 @@ func (l *Link) configure(key Key, cfg Config) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	change, due := changes(device, key, cfg, l.peers, clock.Now())
+	now := time.Now()
+	l.sessions = l.sessions.update(device, now)
+	change, due := changes(device, key, cfg, l.peers, l.sessions.lost(now))
 	if due {
 		if err := control.ConfigureDevice(Interface, change); err != nil {
 			return Status{}, err
 		}
 	}
 	l.peers = cfg.Peers
-	status := Status{Kind: "kernel", Reached: reached(device, cfg.Peers, clock.Now())}
+	status := Status{Kind: "kernel", Reached: l.sessions.reached(cfg.Peers, now)}
 	if l.userspace == nil {
 		return status, nil
 	}

@@ -102,7 +102,7 @@ func createKey(path string) (Key, error) {
 // changes returns what makes a device agree with the key and the configuration, and whether there is anything to do.
 // It leaves out what is right already, because a new key or port ends all sessions. Before has the peers that the
 // device got last time: its own endpoints cannot be compared, since they follow a peer's packets through NAT.
-func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer, now time.Time) (change wgtypes.Config, due bool) {
+func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer, lost []Key) (change wgtypes.Config, due bool) {
 	// WireGuard may alter some bits of a private key, which do not affect the public key.
 	if device.PublicKey != key.PublicKey() {
 		change.PrivateKey = &key
@@ -113,7 +113,7 @@ func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer, now tim
 	present := map[Key]bool{}
 	for _, peer := range device.Peers {
 		isWanted := slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Key == peer.PublicKey })
-		present[peer.PublicKey] = isWanted && !hasLostSession(peer, now)
+		present[peer.PublicKey] = isWanted && !slices.Contains(lost, peer.PublicKey)
 		if !present[peer.PublicKey] {
 			change.Peers = append(change.Peers, wgtypes.PeerConfig{PublicKey: peer.PublicKey, Remove: true})
 		}
@@ -133,24 +133,50 @@ func changes(device *wgtypes.Device, key Key, cfg Config, before []Peer, now tim
 	return change, change.PrivateKey != nil || change.ListenPort != nil || len(change.Peers) > 0
 }
 
-// hasLostSession reports whether a peer must be removed and added again. WireGuard refuses a handshake that is dated earlier
-// than the peer's last one. Only a removal makes it forget a date from the time when that peer's clock was ahead.
-func hasLostSession(peer wgtypes.Peer, now time.Time) bool {
-	return !peer.LastHandshakeTime.IsZero() && !isCurrent(peer.LastHandshakeTime, now)
+// sessions has the last handshake with each peer, by its key.
+type sessions map[Key]session
+
+// session is a handshake. Its age is measured without the date that WireGuard reports, because a step of the clock
+// would make all sessions look lost at once.
+type session struct {
+	date   time.Time
+	seenAt time.Time // has a monotonic reading
 }
 
-// isCurrent is also false for a handshake far in the future, which a corrected clock leaves behind.
-func isCurrent(handshake, now time.Time) bool { return now.Sub(handshake).Abs() < sessionLife }
-
-// reached returns the names of the peers with which a device has a current session.
-func reached(device *wgtypes.Device, peers []Peer, now time.Time) []string {
-	handshakes := map[Key]time.Time{}
+// update returns the sessions that a device has now. Without earlier ones, as after a restart, only the dates tell
+// their ages.
+func (s sessions) update(device *wgtypes.Device, now time.Time) sessions {
+	next := sessions{}
 	for _, peer := range device.Peers {
-		handshakes[peer.PublicKey] = peer.LastHandshakeTime
+		date := peer.LastHandshakeTime
+		switch {
+		case date.IsZero():
+		case date.Equal(s[peer.PublicKey].date):
+			next[peer.PublicKey] = s[peer.PublicKey]
+		case s == nil:
+			next[peer.PublicKey] = session{date: date, seenAt: now.Add(-now.Sub(date).Abs())}
+		default:
+			next[peer.PublicKey] = session{date: date, seenAt: now}
+		}
 	}
-	var names []string
+	return next
+}
+
+// lost returns the peers that must be removed and added again. WireGuard refuses a handshake that is dated earlier
+// than the peer's last one. Only a removal makes it forget a date from the time when that peer's clock was ahead.
+func (s sessions) lost(now time.Time) (keys []Key) {
+	for key, last := range s {
+		if now.Sub(last.seenAt) >= sessionLife {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// reached returns the names of the peers with a current session.
+func (s sessions) reached(peers []Peer, now time.Time) (names []string) {
 	for _, peer := range peers {
-		if isCurrent(handshakes[peer.Key], now) {
+		if last, exists := s[peer.Key]; exists && now.Sub(last.seenAt) < sessionLife {
 			names = append(names, peer.Name)
 		}
 	}

@@ -48,7 +48,7 @@ func TestOnlyWhatDiffersIsChanged(t *testing.T) {
 		{"a new address", []Peer{b, c}, []Peer{b, peer(3, "2001:db8::3")}, []string{"[2001:db8::3]:9706"}},
 		{"a successor", []Peer{b, c}, []Peer{b, peer(4, "192.0.2.4")}, []string{"remove", "192.0.2.4:9706"}},
 	} {
-		change, due := changes(device, key, Config{Port: 9706, Peers: test.peers}, test.before, time.Now())
+		change, due := changes(device, key, Config{Port: 9706, Peers: test.peers}, test.before, nil)
 		var got []string
 		for _, p := range change.Peers {
 			if p.Remove {
@@ -75,7 +75,7 @@ func TestAPeerWhoseSessionIsLostIsAddedAgain(t *testing.T) {
 		now.AddDate(1, 0, 0):      true,
 	} {
 		device := &wgtypes.Device{PublicKey: key.PublicKey(), Peers: []wgtypes.Peer{{PublicKey: Key{2}, LastHandshakeTime: handshake}}}
-		change, due := changes(device, key, Config{Peers: peers}, peers, now)
+		change, due := changes(device, key, Config{Peers: peers}, peers, sessions(nil).update(device, now).lost(now))
 		isRenewed := len(change.Peers) == 2 && change.Peers[0].Remove && change.Peers[1].Endpoint != nil
 		if due != isLost || isRenewed != isLost {
 			t.Errorf("after a handshake at %s, the change is %+v", handshake, change)
@@ -91,7 +91,27 @@ func TestAPeerIsReachedWhileItsSessionLasts(t *testing.T) {
 		{PublicKey: Key{3}},
 	}}
 	peers := []Peer{{Name: "a", Key: Key{1}}, {Name: "b", Key: Key{2}}, {Name: "c", Key: Key{3}}, {Name: "d", Key: Key{4}}}
-	if got := reached(device, peers, now); !slices.Equal(got, []string{"a"}) {
+	if got := sessions(nil).update(device, now).reached(peers, now); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("the reached peers are %q", got)
+	}
+}
+
+func TestAStepOfTheClockEndsNoSession(t *testing.T) {
+	for _, step := range []time.Duration{10 * time.Minute, -10 * time.Minute} {
+		now := time.Now()
+		device := &wgtypes.Device{Peers: []wgtypes.Peer{{PublicKey: Key{1}, LastHandshakeTime: now}}}
+		known := sessions(nil).update(device, now)
+
+		now = now.Add(2 * time.Minute)
+		device.Peers[0].LastHandshakeTime = now.Add(step)
+		known = known.update(device, now)
+		if lost := known.lost(now.Add(sessionLife - time.Second)); len(lost) > 0 {
+			t.Errorf("with a handshake that is dated %s from now, the lost sessions are %v, want none", step, lost)
+		}
+
+		now = now.Add(sessionLife)
+		if lost := known.update(device, now).lost(now); len(lost) != 1 {
+			t.Errorf("%s after the last handshake, the lost sessions are %v, want that one", sessionLife, lost)
+		}
 	}
 }

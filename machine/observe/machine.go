@@ -3,14 +3,10 @@ package observe
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"waypoint/api/linkpb"
 	"waypoint/internal/pace"
@@ -23,12 +19,15 @@ const (
 	// stoppedLooks lets systemd start Docker again after a crash. It has longer when the machine boots.
 	stoppedLooks   countdown = 3
 	stoppedAtStart countdown = 30
-	// stalledLooks is how often in a row a disk may have finished nothing while a write waits.
-	stalledLooks = 4
+	// A boot lasts for at most bootLooks. It ends containerLooks after Docker's first answer, when the swarm has
+	// started the containers.
+	bootLooks      countdown = 45
+	containerLooks countdown = 10
+	// A shortage lasts if lastingLooks of the last shortageLooks have found it. A full process table has room for a
+	// moment whenever a process ends.
+	shortageLooks = 4
+	lastingLooks  = 3
 )
-
-// dockerFile is a file that each version of Docker has below its data directory.
-const dockerFile = "network/files/local-kv.db"
 
 // countdown is how many more times something may fail before that counts.
 type countdown int
@@ -36,12 +35,18 @@ type countdown int
 func (c *countdown) step()       { *c = max(*c-1, 0) }
 func (c countdown) isOver() bool { return c == 0 }
 
-// watchMachine looks at Docker and at the disks until ctx ends.
+// watchMachine looks at Docker, the disks, the processes and the memory until ctx ends.
 func (o *Observer) watchMachine(ctx context.Context) error {
 	for task.Sleep(ctx, pace.UntilBeat(lookInterval)) == nil {
 		dockerRuns := o.cfg.DockerRuns == nil || o.cfg.DockerRuns()
+		var shortage linkpb.Observation_Shortage
+		if o.cfg.Shortage != nil {
+			shortage = o.cfg.Shortage()
+		}
 
 		o.mu.Lock()
+		o.shortages.note(shortage)
+		o.booting.step()
 		o.stopped.step()
 		if dockerRuns {
 			o.stopped = stoppedLooks
@@ -55,93 +60,34 @@ func (o *Observer) watchMachine(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// lookAtDisk begins a look at the disk of a file, unless the last one still waits. The caller holds the mutex.
-func (o *Observer) lookAtDisk(file string) {
-	d := o.disks[file]
-	if d == nil {
-		d = &disk{}
-		o.disks[file] = d
-	}
-	d.unfinishedLooks++
-	if d.unfinishedLooks > 1 {
-		return
-	}
+// shortages is what the last looks have found, the newest first.
+type shortages [shortageLooks]linkpb.Observation_Shortage
 
-	// Nobody waits for the look, because nothing can interrupt a call to a disk that hangs.
-	finish := func(r reading) {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		d.note(r)
-	}
-	task.Start(func() { finish(readDisk(file)) }, func(error) { finish(reading{}) })
+func (s *shortages) note(now linkpb.Observation_Shortage) {
+	copy(s[1:], s[:])
+	s[0] = now
 }
 
-// disk is what the looks at one file system have shown.
-type disk struct {
-	last            reading
-	idleLooks       int // how many in a row have found that requests wait, and that none has finished
-	unfinishedLooks int // how many were due since the last one has finished
-}
+func (s *shortages) isNew() bool { return s[0] != linkpb.Observation_SHORTAGE_UNSPECIFIED }
 
-// reading is the result of a look. The counters are zero for a file system without a device of its own.
-type reading struct {
-	isReadOnly bool
-	finished   uint64 // requests since the boot
-	waiting    uint64
-}
-
-func (d *disk) note(now reading) {
-	d.unfinishedLooks = 0
-	d.idleLooks++
-	if now.waiting == 0 || now.finished != d.last.finished {
-		d.idleLooks = 0
-	}
-	d.last = now
-}
-
-func (d *disk) condition() linkpb.Observation_Disk {
-	switch {
-	case d.last.isReadOnly:
-		return linkpb.Observation_DISK_READ_ONLY
-	case d.idleLooks >= stalledLooks, d.unfinishedLooks > stalledLooks:
-		return linkpb.Observation_DISK_STALLS
-	}
-	return linkpb.Observation_DISK_UNSPECIFIED
-}
-
-// readDisk does not return while the file system of a file is frozen.
-func readDisk(file string) (r reading) {
-	dir := filepath.Dir(file)
-
-	// Linux asks for the right to write before it looks for the name. So this changes nothing, but waits or fails as a
-	// write would: see do_rmdir in fs/namei.c.
-	err := syscall.Rmdir(filepath.Join(dir, "waypoint-missing"))
-	r.isReadOnly = errors.Is(err, syscall.EROFS)
-
-	// After an error, newer versions of ext4 stay mounted for writing, but open no file for that.
-	opened, err := os.OpenFile(file, os.O_WRONLY, 0)
-	if err == nil {
-		opened.Close()
-	}
-	r.isReadOnly = r.isReadOnly || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO)
-
-	var info unix.Stat_t
-	if unix.Stat(dir, &info) == nil {
-		device := uint64(info.Dev)
-		counters, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
-		r.finished, r.waiting = parseCounters(string(counters))
-	}
-	return r
-}
-
-// parseCounters reads the file of https://docs.kernel.org/block/stat.html. Old kernels have fewer columns.
-func parseCounters(line string) (finished, waiting uint64) {
-	const reads, writes, inFlight, discards, flushes = 0, 4, 8, 11, 15
-	var columns [flushes + 1]uint64
-	for i, text := range strings.Fields(line) {
-		if i < len(columns) {
-			_, _ = fmt.Sscan(text, &columns[i]) // A column that is no number counts as 0.
+// lasting returns the shortage that most looks have found. One of memory explains one of processes.
+func (s *shortages) lasting() linkpb.Observation_Shortage {
+	looks := 0
+	for _, found := range s {
+		if found != linkpb.Observation_SHORTAGE_UNSPECIFIED {
+			looks++
 		}
 	}
-	return columns[reads] + columns[writes] + columns[discards] + columns[flushes], columns[inFlight]
+
+	if looks < lastingLooks {
+		return linkpb.Observation_SHORTAGE_UNSPECIFIED
+	}
+	return slices.Max(s[:])
+}
+
+// CanStartProcess reports whether the kernel creates another process. That process ends at once, since its program
+// does not exist, so the answer needs no disk.
+func CanStartProcess() bool {
+	_, err := syscall.ForkExec("/proc/self/missing", nil, nil)
+	return !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.ENOMEM)
 }

@@ -1,5 +1,6 @@
-// Package observe finds the parts of a machine that fail while the machine runs: Docker, a disk, or the link to another
-// machine. It writes nothing to a disk, and its answer waits for nothing that it watches.
+// Package observe finds the parts of a machine that fail while the machine runs. It tries what apps need: to start a
+// process, to write to a disk, to ask Docker, and to connect to another machine, also from a container. It writes nothing
+// to a disk, and its answer waits for nothing that it watches.
 //
 // It must not know what the cluster concludes, which takes the observations of all machines.
 package observe
@@ -8,6 +9,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -23,6 +26,11 @@ type Config struct {
 	DockerRuns func() bool
 	// File is a file on the disk that has the machine's system. It is opened for writing, but never changed.
 	File string
+	// Shortage returns what the machine lacks just now. It may be nil.
+	Shortage func() linkpb.Observation_Shortage
+	// DialAsContainer opens and closes a TCP connection by the route that containers have. The error is fs.ErrNotExist
+	// if there is no such route to try. The function may be nil.
+	DialAsContainer func(ctx context.Context, addr netip.AddrPort) error
 	// OnContactChange is called when another machine begins or ceases to answer. It must not block.
 	OnContactChange func()
 }
@@ -32,29 +40,41 @@ type Observer struct {
 	cfg      Config
 	newPeers chan struct{}
 
-	mu      sync.Mutex
-	peers   []Peer
-	probes  map[string]*probe // by the key of the peer
-	engine  Engine
-	stopped countdown // of the looks that have not found Docker
-	disks   map[string]*disk
+	mu         sync.Mutex
+	peers      []Peer
+	servers    []netip.AddrPort
+	probes     map[string]*probe // by the key of the peer
+	engine     Engine
+	leadsSwarm bool
+	stopped    countdown // of the looks that have not found Docker
+	booting    countdown // of the looks until the machine should have started
+	disks      map[string]*disk
+	shortages  shortages
+	egress     linkpb.Observation_Egress
 }
 
 // Engine is what the last survey of Docker has found.
 type Engine struct {
 	Hangs       bool
-	DataDir     string // empty if it is not known
-	LeadsSwarm  bool
+	DataDir     string   // empty if it is not known
 	SwarmMisses []string // the host names of the nodes with which the swarm has lost contact
 }
 
 // New returns an observer that has no peers yet.
 func New(cfg Config) *Observer {
-	return &Observer{cfg: cfg, newPeers: make(chan struct{}, 1), stopped: stoppedAtStart, disks: map[string]*disk{}}
+	o := &Observer{cfg: cfg, newPeers: make(chan struct{}, 1), stopped: stoppedAtStart, disks: map[string]*disk{}}
+
+	// At a boot, Docker waits for the machine service. If it runs already, only that service has restarted.
+	if cfg.DockerRuns != nil && !cfg.DockerRuns() {
+		o.booting = bootLooks
+	}
+	return o
 }
 
 // Run watches until ctx ends.
-func (o *Observer) Run(ctx context.Context) error { return task.Run(ctx, o.runProbes, o.watchMachine) }
+func (o *Observer) Run(ctx context.Context) error {
+	return task.Run(ctx, o.runProbes, o.watchMachine, o.watchEgress)
+}
 
 // SetPeers replaces the addresses that are probed.
 func (o *Observer) SetPeers(peers []Peer) {
@@ -64,11 +84,33 @@ func (o *Observer) SetPeers(peers []Peer) {
 	task.Wake(o.newPeers)
 }
 
+// SetServers replaces the addresses of the servers on other machines, which each container may reach.
+func (o *Observer) SetServers(addrs []netip.AddrPort) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.servers = addrs
+}
+
+// SetLeadsSwarm takes whether the machine's engine is the leader of the swarm.
+func (o *Observer) SetLeadsSwarm(leads bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.leadsSwarm = leads
+}
+
 // SetEngine takes the result of a survey.
 func (o *Observer) SetEngine(found Engine) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
+	if found.DataDir != "" {
+		o.booting = min(o.booting, containerLooks)
+	}
 	found.DataDir = cmp.Or(found.DataDir, o.engine.DataDir)
+	if found.DataDir != o.engine.DataDir {
+		// No further look would correct what the last one has found on the former disk.
+		delete(o.disks, filepath.Join(o.engine.DataDir, dockerFile))
+	}
 	o.engine = found
 }
 
@@ -77,19 +119,25 @@ func (o *Observer) Observation() *linkpb.Observation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	seen := &linkpb.Observation{}
+	seen := &linkpb.Observation{
+		Shortage: o.shortages.lasting(),
+		Egress:   o.egress,
+		Booting:  !o.booting.isOver(),
+		InDoubt:  o.shortages.isNew() || o.stopped < stoppedLooks,
+	}
 	switch {
 	case o.stopped.isOver():
 		seen.Docker = linkpb.Observation_DOCKER_STOPPED
 	case o.engine.Hangs:
 		seen.Docker = linkpb.Observation_DOCKER_HANGS
 	default:
-		seen.LeadsSwarm = o.engine.LeadsSwarm
+		seen.LeadsSwarm = o.leadsSwarm
 		seen.SwarmMisses = slices.Clone(o.engine.SwarmMisses)
 	}
 
 	for _, d := range o.disks {
 		seen.Disk = max(seen.GetDisk(), d.condition())
+		seen.InDoubt = seen.GetInDoubt() || d.isInDoubt()
 	}
 	for _, peer := range o.peers {
 		if p := o.probes[peer.key()]; p != nil {
@@ -97,6 +145,18 @@ func (o *Observer) Observation() *linkpb.Observation {
 		}
 	}
 	return seen
+}
+
+// Misses reports whether the peer at an address has ceased to answer.
+func (o *Observer) Misses(addr netip.Addr) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.probes {
+		if p.peer.Addr == addr.String() && p.contact().GetMisses() > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // runProbes runs a probe for each peer.

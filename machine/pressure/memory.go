@@ -101,6 +101,17 @@ func (w *workload) candidate(isThrashing bool) candidate {
 	return c
 }
 
+// Exhaustion tells whether a machine as a whole has run out of memory. Its zero value is ready for one goroutine.
+type Exhaustion struct{ stall stall }
+
+// IsExhausted takes the texts of /proc/meminfo and /proc/pressure/memory. A machine that is full but steady is not
+// exhausted, nor one on which a container thrashes at its own limit.
+func (e *Exhaustion) IsExhausted(now time.Time, info, pressure string) bool {
+	isThrashing := e.stall.note(now, pressure) > 0
+	total, available := cgroup.Number(info, "MemTotal:")<<10, cgroup.Number(info, "MemAvailable:")<<10
+	return isThrashing && total > 0 && available < Margin(total)
+}
+
 // stall follows the kernel's pressure stall information, which Documentation/accounting/psi.rst describes.
 type stall struct {
 	at     time.Time
