@@ -124,8 +124,9 @@ type Engine interface {
 	Traits() Traits
 	// Files returns the configuration of all members, by paths in ConfigDir. Members get SIGHUP after a change.
 	Files(db *databasepb.Database, secrets *databasepb.Secrets, lock Lock) map[string]string
-	// DrainFiles returns further files, which keep the named member from taking over. The name may be empty.
-	DrainFiles(db *databasepb.Database, draining string) map[string]string
+	// DrainFiles returns further files, which keep the draining member from taking over, and prefer the others to the
+	// one on the spare machine. The names may be empty.
+	DrainFiles(db *databasepb.Database, draining, spare string) map[string]string
 	// Settings returns what the members must agree on, see ActionConfigure. A database becomes synchronous when it has
 	// a replica.
 	Settings(spec *databasepb.Spec, synchronous bool) string

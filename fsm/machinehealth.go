@@ -44,6 +44,7 @@ func markMachines(o *op, c *commandpb.MachineHealth) (differs bool) {
 		row, condition := proto.CloneOf(old), c.GetConditions()[old.GetName()]
 		isDown := condition.IsDown()
 		row.Lost = condition.MustFailOver()
+		row.LeadsSwarm, row.Spare = row.GetName() == c.GetSwarmLeader(), row.GetName() == c.GetSpare()
 		switch {
 		case !isDown:
 			row.DownSince = nil

@@ -93,6 +93,10 @@ func machineLabels(config Config) plugin.Labels {
 	return swarm.Labels(runnerpb.NewRunnerServiceClient(config.Client.Conn()))
 }
 
+func spareMachine(config Config) plugin.Spare {
+	return swarm.Spare(runnerpb.NewRunnerServiceClient(config.Client.Conn()))
+}
+
 // demandsRecord returns what the cluster records of a plan's demands, or nil if there are none.
 func demandsRecord(demands plugin.Demands) *deploymentpb.Demands {
 	if len(demands.Placement)+len(demands.Powers) == 0 && demands.Memory == 0 {

@@ -141,6 +141,7 @@ func (s *deployStage) plan(
 		Known:      s.known,
 		Siblings:   s.siblings(),
 		Labels:     machineLabels(s.config),
+		Spare:      spareMachine(s.config),
 		DryRun:     dryRun,
 		ShareData:  s.Spec.GetShareData(),
 		Hosts:      s.hosts,

@@ -38,6 +38,7 @@ func (d deployment) describe() *plugin.Deployment {
 		Sequence: d.row.GetSequence(),
 		Data:     d.row.GetData(),
 		Copies:   data.Copies(d.Job, d.row.GetApp()),
+		Spare:    spareMachine(d.config),
 	}
 }
 

@@ -16,8 +16,15 @@ type machineStage struct{ *operation }
 
 func (s machineStage) run(ctx context.Context, work *jobpb.MachineWork) error {
 	name := strings.ToLower(strings.TrimPrefix(work.GetAction().String(), "ACTION_"))
-	return s.Stage(name, "", func() (string, error) { return drain.Run(ctx, work, s, s.Log) })
+	member := s.attempt.runner.swarm
+	if member == nil {
+		return errs.New(errs.Invalid, "this runner leaves its Docker engine alone: start it with -swarm")
+	}
+	return s.Stage(name, "", func() (string, error) { return drain.Run(ctx, work, s, member, s.Log) })
 }
+
+// Spare implements machines.Cluster.
+func (s machineStage) Spare(ctx context.Context) string { return spareMachine(s.config)(ctx) }
 
 // Deployment implements machines.Cluster.
 func (s machineStage) Deployment(ctx context.Context, id string) (drain.Deployment, error) {

@@ -20,6 +20,10 @@ const (
 	maxSwarmPause = time.Hour
 	// submitPause is the time after which a job that the cluster has not taken is submitted again.
 	submitPause = time.Second
+	// For demotionTime after its engine has ceased to manage, a runner looks after each demotionPause. The engine is
+	// mostly back within seconds, and only managers get the jobs that move apps.
+	demotionTime  = 30 * time.Second
+	demotionPause = 2 * time.Second
 	// enginePause is the time between two questions to an engine that a job waits for.
 	enginePause = 250 * time.Millisecond
 )
@@ -92,9 +96,16 @@ func (m *swarmMember) run(ctx context.Context) {
 	var lastJob string      // the ID of the job that was queued last
 	var nextJobAt time.Time // when another job may be queued
 	var loggedErr string    // the error that was logged last, so that it is not logged again and again
+	var managedAt time.Time // when the engine was last seen as a manager
 	for ctx.Err() == nil {
 		var retry <-chan time.Time
 		due, err := m.look(ctx)
+		if m.currentRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER {
+			managedAt = time.Now()
+		} else if time.Since(managedAt) < m.Interval()+demotionTime {
+			retry = time.After(demotionPause)
+		}
+
 		if err == nil && due && time.Now().After(nextJobAt) {
 			var job string
 			job, err = m.submit(ctx, lastJob)

@@ -108,6 +108,10 @@ func (e *engine) Label(context.Context, plugin.Labels) error { return nil }
 
 func (e *engine) Pin(context.Context, swarm.Stranded, string) error { return nil }
 
+func (e *engine) NeedsRole(context.Context, string) (bool, error) { return false, nil }
+
+func (e *engine) SetPatient(context.Context, bool) error { return nil }
+
 func (e *engine) SetManager(_ context.Context, node string, manager bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -48,5 +48,5 @@ func cannotReplicate(tx *state.Tx, host string) bool {
 	}
 
 	isDeposed := func(v *copiespb.Volume) bool { return slices.Contains(v.GetDeposed(), host) }
-	return status.Fenced || tx.Machine(host).GetImpairment().IsOfDisk() || slices.ContainsFunc(tx.CopiesHeldBy(host), isDeposed)
+	return status.Fenced || tx.Machine(host).GetImpairment().StopsPrograms() || slices.ContainsFunc(tx.CopiesHeldBy(host), isDeposed)
 }

@@ -29,6 +29,16 @@ func Draining(tx *state.Tx, db *databasepb.Database) *databasepb.Member {
 	return nil
 }
 
+// onSpare returns the name of a database's member on the spare machine, or "".
+func onSpare(tx *state.Tx, db *databasepb.Database) string {
+	for _, member := range db.GetSpec().GetPlacement().GetMembers() {
+		if tx.Machine(member.GetHost()).GetSpare() {
+			return member.GetName()
+		}
+	}
+	return ""
+}
+
 // Leaving returns what must still happen before the databases can lose their members on a machine, as lines for
 // display. It does not wait for members on other machines that are down, since a drain can be forced.
 func Leaving(tx *state.Tx, host string, now time.Time) []string {

@@ -89,10 +89,16 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 // DrainFiles implements database.Engine. Each member links its own file into Patroni's configuration. Only the
 // synchronous replica is ever promoted, so the tag nosync is enough. The tag nofailover would also forbid the promotion
 // of a replica that is still the synchronous one, and so the only one that has all writes.
-func (Engine) DrainFiles(db *databasepb.Database, draining string) map[string]string {
+//
+// A current Patroni makes the replica with the highest sync_priority the synchronous one. The default is 1.
+func (Engine) DrainFiles(db *databasepb.Database, draining, spare string) map[string]string {
 	files := map[string]string{}
 	for _, m := range db.GetSpec().GetPlacement().GetMembers() {
-		files["tags/"+m.GetName()+".yml"] = encode(object{"tags": object{"nosync": m.GetName() == draining}})
+		tags := object{"nosync": m.GetName() == draining}
+		if spare != "" && m.GetName() != spare && m.GetName() != draining {
+			tags["sync_priority"] = 2
+		}
+		files["tags/"+m.GetName()+".yml"] = encode(object{"tags": tags})
 	}
 	return files
 }

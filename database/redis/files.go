@@ -93,7 +93,7 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 }
 
 // DrainFiles implements database.Engine. The supervisor reads the file.
-func (Engine) DrainFiles(_ *databasepb.Database, draining string) map[string]string {
+func (Engine) DrainFiles(_ *databasepb.Database, draining, _ string) map[string]string {
 	return map[string]string{"draining": draining + "\n"}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"waypoint/api/checkpointpb"
+	"waypoint/api/machinepb"
 	"waypoint/api/projectpb"
 	"waypoint/fsm/state/handover"
 	"waypoint/internal/access"
@@ -94,11 +95,11 @@ func roomForFiles(tx *Tx, c *checkpointpb.Checkpoint, onClones bool) (disk, stor
 
 // lackOfRoom says what the machines lack for a copy of a workspace, or returns "". Any of them may get all of it.
 func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint, onClones bool) string {
-	for _, m := range tx.Machines() {
-		if status := StatusOf(m); !status.Reachable || !status.Schedulable || !tx.HasBackupRunner(m.GetName()) {
-			return "machine " + m.GetName() + " takes no work, so the others have no room to spare"
-		}
+	machines, obstacle := tx.machinesForTests()
+	if obstacle != "" {
+		return obstacle
 	}
+
 	var memory uint64 = testSpareMemory
 	disk, store := roomForFiles(tx, c, onClones)
 	disk += testSpareDisk
@@ -113,7 +114,7 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint, onClones bool) string {
 	for _, image := range c.GetImages() {
 		disk += image.GetBytes()
 	}
-	for _, m := range tx.Machines() {
+	for _, m := range machines {
 		lacks := func(bytes uint64, what string) string {
 			return fmt.Sprintf("it needs %s of %s, and machine %s has less", amount.Bytes(bytes), what, m.GetName())
 		}
@@ -127,6 +128,29 @@ func (tx *Tx) lackOfRoom(c *checkpointpb.Checkpoint, onClones bool) string {
 		}
 	}
 	return ""
+}
+
+// machinesForTests returns the machines that may get the copy of a workspace, or why a test must wait. It waits for
+// planned work, which ends soon, but not for a fault, during which the backups matter most.
+func (tx *Tx) machinesForTests() (working []*machinepb.Machine, obstacle string) {
+	for _, m := range tx.Machines() {
+		status := StatusOf(m)
+		if status.Reachable && status.Schedulable && tx.HasBackupRunner(m.GetName()) {
+			working = append(working, m)
+			continue
+		}
+
+		obstacle = "machine " + m.GetName() + " takes no work, so the others have no room to spare"
+		isPlanned := !status.Schedulable && !status.DrainedForFault && !m.GetDrain().IsAutomatic()
+		if isPlanned || tx.Meta().NodeVersion < 10 {
+			return nil, obstacle
+		}
+	}
+
+	if len(working) == 0 {
+		return nil, obstacle
+	}
+	return working, ""
 }
 
 // DueTestObstacle says why a workspace whose backups are not proven cannot be tested now, or returns "".

@@ -47,6 +47,7 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 			Lost:      status.Lost,
 			Emptied:   status.Evacuating,
 			Working:   status.Schedulable && tx.MachineRunner(name) != nil,
+			Spare:     m.GetSpare(),
 			Unreached: m.GetImpairment().Unreached(),
 			Store:     storeSpace(m.GetFacts()),
 			Traits:    tx.PlacementOf(name),

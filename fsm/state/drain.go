@@ -106,6 +106,14 @@ func (tx *Tx) Blocking(spec *jobpb.Spec) iter.Seq[*jobpb.Job] {
 		if !spec.ChangesInstances() {
 			return
 		}
+		if spec.GetMachine().GetAction() == jobpb.MachineWork_ACTION_LEAD {
+			// It demotes managers, on which these jobs may run.
+			for _, job := range tx.InstanceJobs() {
+				if !more(job) {
+					return
+				}
+			}
+		}
 		aboutMachine := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_MACHINE}
 		for job := range tx.Operations(aboutMachine, jobpb.State_STATE_RUNNING) {
 			if job.GetSpec().AboutMachine() && !more(job) {

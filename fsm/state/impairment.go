@@ -34,7 +34,7 @@ func (tx *Tx) AutomaticDrainObstacle(m *machinepb.Machine) string {
 		return "automatic drains are off"
 	case m.GetImpairment().GetOverruled():
 		return "an admin has resumed it"
-	case !tx.hasMajorityWithout(m):
+	case !tx.HasMajorityWithout(m):
 		return "too few healthy machines would be left"
 	case holder != nil && holder.GetDrain().GetPhase() != machinepb.Drain_PHASE_RESUMING:
 		return "machine " + holder.GetName() + " is drained"
@@ -42,8 +42,8 @@ func (tx *Tx) AutomaticDrainObstacle(m *machinepb.Machine) string {
 	return ""
 }
 
-// hasMajorityWithout reports whether most machines are healthy, and most of those with servers, without counting m.
-func (tx *Tx) hasMajorityWithout(m *machinepb.Machine) bool {
+// HasMajorityWithout reports whether most machines are healthy, and most of those with servers, without counting m.
+func (tx *Tx) HasMajorityWithout(m *machinepb.Machine) bool {
 	var ofAll, ofServers int // by how many the healthy ones outnumber the others
 	for _, other := range tx.Machines() {
 		vote := 1

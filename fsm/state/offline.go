@@ -56,7 +56,9 @@ func (tx *Tx) OfflineObstacle() string {
 // for these within seconds after HasOffline has become true.
 func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 	machines := tx.Machines()
-	late := slices.IndexFunc(machines, func(m *machinepb.Machine) bool { return !m.GetFacts().GetKeepsOffline() })
+	late := slices.IndexFunc(machines, func(m *machinepb.Machine) bool {
+		return !m.GetFacts().GetKeepsOffline() && !tx.startsNothing(m)
+	})
 	switch {
 	case late >= 0:
 		return lacksOfflineRules(machines[late].GetName())
@@ -64,6 +66,13 @@ func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 		return lacksOfflineRules(runner.GetHost())
 	}
 	return tx.OfflineObstacle()
+}
+
+// startsNothing reports whether offline containers need not wait for a machine's rules, because the swarm gives it none
+// of them. So restore tests go on while it has failed.
+func (tx *Tx) startsNothing(m *machinepb.Machine) bool {
+	status := StatusOf(m)
+	return tx.Meta().NodeVersion >= 10 && (status.Lost || status.DrainedForFault)
 }
 
 // AwaitsOfflineRules reports whether a runner must leave a job in the queue for now. If the rules will never come,
@@ -131,7 +140,7 @@ func PlanOfflineFork(tx *Tx, project string, workspaces []string, runner *runner
 // firewallIsDown names a machine for whose firewall an offline fork would have to wait, or returns "".
 func (tx *Tx) firewallIsDown() string {
 	for _, m := range tx.Machines() {
-		if !StatusOf(m).Reachable {
+		if !StatusOf(m).Reachable && !tx.startsNothing(m) {
 			return "machine " + m.GetName() + " is down, and cannot get the firewall rules for that"
 		}
 	}

@@ -190,6 +190,22 @@ func TestReportRefusesAKeyOfAnotherLength(t *testing.T) {
 	rpctest.WantError(t, err, errs.Invalid, "31 bytes")
 }
 
+func TestARepeatedReportSucceedsAlthoughItsCommandDiffers(t *testing.T) {
+	s := serveMachines(t)
+	service := s.as(s.Machine("a", "192.0.2.1"))
+	retried := rpctest.WithRequestID(t.Context(), ids.New())
+
+	// The facts stand in for the memory of instances, which the server adds.
+	for _, available := range []uint64{1, 2} {
+		facts := &machinepb.Facts{BootId: "boot1", MemoryAvailableBytes: available}
+		_, err := service.Report(retried, &machinepb.ReportRequest{Facts: facts})
+		must.NoError(t, err)
+	}
+	if got := s.Store.Read().Machine("a").GetFacts().GetMemoryAvailableBytes(); got != 1 {
+		t.Errorf("the available memory is %d, want that of the first try", got)
+	}
+}
+
 func TestRebootStartsARoundUnlessAMachineStaysDrained(t *testing.T) {
 	s := serveMachines(t)
 	s.Machine("a", "192.0.2.1")

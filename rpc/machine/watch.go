@@ -32,10 +32,27 @@ func (s *Service) Report(ctx context.Context, req *machinepb.ReportRequest) (*ma
 		return nil, errs.New(errs.Invalid, "the public key has %d bytes, but a WireGuard key has %d", n, keySize)
 	}
 	command := &commandpb.MachineReport{Facts: req.GetFacts(), InstanceMemory: s.plannedMemory(ctx)}
-	if _, err := s.cfg.State.Write(ctx, &commandpb.Command_MachineReport{MachineReport: command}); err != nil {
+	_, err := s.cfg.State.Write(ctx, &commandpb.Command_MachineReport{MachineReport: command})
+	if err != nil && !s.isRecorded(ctx, err) {
 		return nil, err
 	}
 	return &machinepb.ReportResponse{}, nil
+}
+
+// isRecorded reports whether a report was refused because an earlier try of it has succeeded. Each server measures the
+// instances anew, so the state machine does not recognize the repeated command.
+func (s *Service) isRecorded(ctx context.Context, refusal error) bool {
+	if !errs.Is(refusal, errs.Conflict) {
+		return false
+	}
+
+	info := call.From(ctx)
+	tx, err := s.cfg.State.Read(ctx)
+	if err != nil {
+		return false
+	}
+	earlier := tx.Request(info.TokenID, info.RequestID)
+	return earlier != nil && earlier.GetResult().GetError() == nil
 }
 
 // Watch tells a machine service what the cluster wants of the caller's own machine. Each response but a heartbeat

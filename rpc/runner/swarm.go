@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -40,6 +41,7 @@ func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (
 			answer.Routes = append(answer.Routes, machine.GetFacts().GetRoutes()...)
 		}
 	}
+	describeMachines(tx, answer)
 	for _, r := range tx.Runners() {
 		if r.GetState() == runnerpb.State_STATE_ATTACHED && r.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER {
 			answer.Managers = append(answer.Managers, r.GetHost())
@@ -63,6 +65,25 @@ func (s *Service) GetSwarm(ctx context.Context, req *runnerpb.GetSwarmRequest) (
 		answer.Swarm.JoinToken = ""
 	}
 	return answer, nil
+}
+
+// describeMachines adds what decides which engines manage and lead the swarm.
+func describeMachines(tx *state.Tx, answer *runnerpb.GetSwarmResponse) {
+	// Runners of release 0.7 would make an isolated machine a manager again at once.
+	if tx.Meta().NodeVersion < 10 {
+		return
+	}
+
+	answer.Spare = tx.Spare()
+	answer.BootedAt = map[string]*timestamppb.Timestamp{}
+	for _, m := range tx.Machines() {
+		if booted := m.GetFacts().GetBootedAt(); booted != nil {
+			answer.BootedAt[m.GetName()] = booted
+		}
+		if state.MustNotManage(m) {
+			answer.Isolated = append(answer.Isolated, m.GetName())
+		}
+	}
 }
 
 // SetSwarm records the swarm for all machines.

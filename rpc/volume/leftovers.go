@@ -122,7 +122,18 @@ func hostsOf(tx *state.Tx, ref *apppb.Ref) []*volumepb.Host {
 		add(r.GetHost(), r.GetSwarmRole() != runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED)
 		hosts[r.GetHost()].Connected = tx.MachineStatus(r.GetHost()).Reachable
 	}
-	delete(hosts, "")
+	maps.DeleteFunc(hosts, func(name string, _ *volumepb.Host) bool { return name == "" || hasMissedFork(tx, name, ref) })
 	byName := func(a, b *volumepb.Host) int { return cmp.Compare(a.GetName(), b.GetName()) }
 	return slices.SortedFunc(maps.Values(hosts), byName)
+}
+
+// hasMissedFork reports whether a machine has failed since before a fork was made, and so has nothing of it. The next
+// restore test must not wait for that machine.
+func hasMissedFork(tx *state.Tx, host string, ref *apppb.Ref) bool {
+	fork, m := tx.Fork(ref.GetProject(), ref.GetWorkspace()), tx.Machine(host)
+	failedAt := m.GetDownSince()
+	if failedAt == nil && state.StatusOf(m).DrainedForFault {
+		failedAt = m.GetDrain().GetStartedAt()
+	}
+	return fork != nil && failedAt != nil && failedAt.AsTime().Before(fork.GetCreatedAt().AsTime())
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"waypoint/api/databasepb"
+	"waypoint/api/runnerpb"
 	"waypoint/database"
 	"waypoint/database/engines"
 	"waypoint/database/redis"
@@ -19,6 +20,7 @@ import (
 	"waypoint/internal/token"
 	"waypoint/runner/databases/containers"
 	"waypoint/runner/projectfile"
+	"waypoint/runner/swarm"
 )
 
 // Describe returns the engine of a database block, and the part of the spec that the block says. It finds all mistakes
@@ -147,6 +149,10 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 // create returns a new database without a spec. It is not recorded yet.
 func (j *Job) create(ctx context.Context, name string, engine database.Engine) (*target, error) {
 	pool, err := containers.FindPool(ctx)
+	if err == nil && pool.Swarm != "" {
+		// The first member becomes the primary.
+		pool.PutLast(swarm.Spare(runnerpb.NewRunnerServiceClient(j.Conn))(ctx))
+	}
 	return &target{
 		Job:    j,
 		engine: engine,

@@ -29,6 +29,15 @@ type Cluster interface {
 	Ready(ctx context.Context, deployment string) (map[string]int, error)
 	// RunningJob returns the ID of a running job that may change the instances of an app, or "".
 	RunningJob(ctx context.Context, project, workspace, app string) (string, error)
+	// Spare is a plugin.Spare.
+	Spare(ctx context.Context) string
+}
+
+// Roles changes which machines manage and lead the swarm. Package runner/swarm implements it, and documents the methods.
+type Roles interface {
+	Lead(ctx context.Context, host string, output io.Writer) error
+	StepDown(ctx context.Context, host string, output io.Writer) error
+	Demote(ctx context.Context, host string, output io.Writer) error
 }
 
 // Deployment says when the instances of a deployment are ready.
@@ -42,6 +51,7 @@ type Deployment struct {
 type run struct {
 	engine  *engine.Engine
 	cluster Cluster
+	roles   Roles
 	output  io.Writer
 	force   bool
 	host    string
@@ -50,13 +60,13 @@ type run struct {
 
 // Run does the work of a job about a machine, and returns a message for users. The engine of this machine must be a
 // manager. No job that changes instances may start until Run has returned, unless the work is an evacuation.
-func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output io.Writer) (string, error) {
+func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, roles Roles, output io.Writer) (string, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer e.Close()
-	r := &run{engine: e, cluster: cluster, output: output, force: work.GetForce(), host: work.GetHost()}
+	r := &run{engine: e, cluster: cluster, roles: roles, output: output, force: work.GetForce(), host: work.GetHost()}
 	nodes, err := r.engine.Managers.NodesPromptly(ctx)
 	if err != nil {
 		return "", err
@@ -77,6 +87,8 @@ func Run(ctx context.Context, work *jobpb.MachineWork, cluster Cluster, output i
 			return r.evacuateImpaired(ctx)
 		}
 		return r.evacuate(ctx, nodes)
+	case jobpb.MachineWork_ACTION_LEAD:
+		return r.host + " leads the swarm", roles.Lead(ctx, r.host, output)
 	case jobpb.MachineWork_ACTION_SPREAD:
 		moved, err := r.spread(ctx)
 		return fmt.Sprintf("%s moved to %s", amount.Count(moved, "instance"), r.host), err
@@ -133,7 +145,22 @@ func (r *run) drain(ctx context.Context) error {
 	if err := r.unlessForced(ctx, err); err != nil {
 		return err
 	}
-	return r.unlessForced(ctx, r.drainNode(ctx))
+	if err := r.unlessForced(ctx, r.drainNode(ctx)); err != nil {
+		return err
+	}
+
+	// A leader that is stopped hands nothing over.
+	r.changeRole(ctx, r.roles.StepDown)
+	return ctx.Err()
+}
+
+// changeRole spares the swarm an election. The swarm survives one, so a failure stops no job.
+func (r *run) changeRole(ctx context.Context, change func(context.Context, string, io.Writer) error) {
+	ctx, cancel := context.WithTimeout(ctx, roleLimit)
+	defer cancel()
+	if err := change(ctx, r.host, r.output); err != nil {
+		fmt.Fprintf(r.output, "the swarm may have to elect a leader: %v\n", err)
+	}
 }
 
 // activate lets the swarm use the machine again, and undoes what an unfinished drain has done to the services.
@@ -176,6 +203,9 @@ func (r *run) unlessForced(ctx context.Context, err error) error {
 	fmt.Fprintf(r.output, "going on anyway: %v\n", err)
 	return nil
 }
+
+// roleLimit is how long a job waits for the swarm to change the role of the machine.
+const roleLimit = time.Minute
 
 // forcedLimit is how long a forced job waits for replacements and other jobs. The leader has waited for them already.
 const forcedLimit = 5 * time.Second

@@ -69,6 +69,7 @@ func (r *run) evacuateImpaired(ctx context.Context) (message string, err error) 
 	}
 
 	refused, err := r.reject(ctx, slices.DeleteFunc(apps, func(a *app) bool { return a.confined }))
+	r.changeRole(ctx, r.roles.Demote)
 	return "the apps without volumes leave " + r.host, errors.Join(refused, err)
 }
 

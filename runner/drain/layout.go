@@ -88,8 +88,8 @@ type load struct {
 
 // planMoves returns for each service the move that gives a node its share. First each service is spread, until no node
 // has two of its instances more than the target. Then single instances move from the busiest nodes, until no node has
-// two instances more in all. Each move makes the loads more even.
-func planMoves(services []load, target string) []move {
+// two instances more in all. Each move makes the loads more even. The spare gets no app's only instance.
+func planMoves(services []load, target string, isSpare bool) []move {
 	moves := make([]move, len(services))
 	total := map[string]int{}
 	for i, s := range services {
@@ -108,7 +108,8 @@ func planMoves(services []load, target string) []move {
 		}
 	}
 	for i, s := range services {
-		if !s.movable || moves[i].count > 0 || s.tasks[target] > 0 {
+		staysAway := isSpare && sum(s.tasks, slices.Collect(maps.Keys(s.tasks))) == 1
+		if !s.movable || moves[i].count > 0 || s.tasks[target] > 0 || staysAway {
 			continue
 		}
 		source := busiest(total, func(node string) bool { return s.tasks[node] > 0 })

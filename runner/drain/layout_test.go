@@ -70,7 +70,7 @@ func TestMachineGetsItsShare(t *testing.T) {
 		"stopped":               {[]load{free(counts{})}, []move{{}}},
 		"single instances":      {[]load{free(counts{"a": 1}), free(counts{"a": 1}), free(counts{"b": 1})}, []move{{1, "a"}, {}, {}}},
 	} {
-		if got := planMoves(c.services, "c"); !slices.Equal(got, c.want) {
+		if got := planMoves(c.services, "c", false); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestMovesNeverPileUpAnApp(t *testing.T) {
 				services[i].tasks[node] = rapid.IntRange(0, 3).Draw(t, node)
 			}
 		}
-		for i, m := range planMoves(services, "new") {
+		for i, m := range planMoves(services, "new", false) {
 			s := services[i]
 			most := slices.Max(slices.Collect(maps.Values(s.tasks)))
 			if m.count > 0 && (!s.movable || s.tasks["new"]+m.count > most || m.from == "new") {
@@ -153,5 +153,15 @@ func TestMachineThatJoinedAgainIsItsNewestNode(t *testing.T) {
 	nodes := []swarm.Node{named("old", "b", time.Hour), named("new", "b", time.Minute), named("older", "b", 2*time.Hour), named("other", "a", 0)}
 	if got, none := findNode(nodes, "b"), findNode(nodes, "c"); got != "new" || none != "" {
 		t.Errorf("b is %q, and c is %q", got, none)
+	}
+}
+
+func TestTheSpareGetsNoOnlyInstance(t *testing.T) {
+	only := load{tasks: map[string]int{"a": 1}, movable: true}
+	several := load{tasks: map[string]int{"a": 2, "b": 1}, movable: true}
+
+	want := []move{{}, {}, {}, {count: 1}}
+	if got := planMoves([]load{only, only, only, several}, "c", true); !slices.Equal(got, want) {
+		t.Errorf("the moves are %v, want %v", got, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -44,7 +45,7 @@ func (r *run) spread(ctx context.Context) (int, error) {
 		loads[i] = load{tasks: a.listed.staying, movable: movable}
 	}
 	moves := map[*app]move{}
-	for i, m := range planMoves(loads, r.node) {
+	for i, m := range planMoves(loads, r.node, strings.EqualFold(r.cluster.Spare(ctx), r.host)) {
 		moves[apps[i]] = m
 	}
 	var moved atomic.Int64

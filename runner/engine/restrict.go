@@ -43,6 +43,48 @@ func (s *Service) Restrict(ctx context.Context, r Restriction, replicas int) err
 	return nil
 }
 
+// StartAvoiding starts one instance of a stopped service, on another machine than the named one if any can take it. The
+// name may be empty.
+//
+// The swarm has no such preference, and would choose the machine with the fewest tasks. So a constraint excludes that
+// machine until the task has a node.
+func StartAvoiding(ctx context.Context, s *Service, host string) error {
+	if host == "" {
+		return s.Resize(ctx, 1)
+	}
+	nodes, err := s.Engine.Managers.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+
+	if avoided := NodeNamed(nodes, host); avoided != nil {
+		if err := s.Restrict(ctx, Restriction{Avoid: []string{avoided.ID}}, 1); err != nil {
+			return err
+		}
+		s.awaitScheduler(ctx)
+	}
+
+	// A canceled job must not leave the constraint, which could keep the app from failing over.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), electionTimeout)
+	defer cancel()
+	return s.Resize(ctx, 1)
+}
+
+// awaitScheduler waits for a short time until a task of the service has a node, or the swarm has found none for it.
+func (s *Service) awaitScheduler(ctx context.Context) {
+	const limit = 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	isDecided := func(t swarm.Task) bool { return TaskStays(t) && (t.NodeID != "" || t.Status.Err != "") }
+	for range pace.Attempts(ctx, 30*time.Millisecond) {
+		tasks, err := s.Tasks(ctx)
+		if err != nil || slices.ContainsFunc(tasks, isDecided) {
+			return
+		}
+	}
+}
+
 // HaltService stops a service's tasks until the next Resize, and waits for those on one machine. The swarm keeps their
 // containers as the history of the service, whereas it removes those that Stop ends.
 func HaltService(ctx context.Context, s *Service, host string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -109,7 +110,7 @@ func (s *Service) resize(ctx context.Context, replicas int) (keepsTasks bool, er
 }
 
 // countUnfinished returns the number of tasks that have not ended, and how many of these tasks the swarm has not told
-// to end. Tasks on machines that are down do not count, because nobody knows when they end.
+// to end. Tasks on machines that are down or given up do not count, because nobody knows when they end.
 func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int, err error) {
 	tasks, err := s.Tasks(ctx)
 	if err != nil {
@@ -121,7 +122,7 @@ func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int,
 	}
 	down := map[string]bool{}
 	for _, n := range nodes {
-		down[n.ID] = n.Status.State == swarm.NodeStateDown
+		down[n.ID] = n.Status.State == swarm.NodeStateDown || s.hasLeft(n)
 	}
 	for _, t := range tasks {
 		neverStarts := t.NodeID == "" && t.DesiredState == swarm.TaskStateShutdown
@@ -134,4 +135,19 @@ func (s *Service) countUnfinished(ctx context.Context) (unfinished, staying int,
 		}
 	}
 	return unfinished, staying, nil
+}
+
+// hasLeft reports whether the cluster has moved the service away from a machine that has failed. An app that stays
+// there, as one with a plain volume does, must still end before its successor starts.
+func (s *Service) hasLeft(n swarm.Node) bool {
+	placement := s.Spec.TaskTemplate.Placement
+	if n.Spec.Labels[LabelLost] == "" || placement == nil || s.PinnedNode() != "" {
+		return false
+	}
+
+	hasMoved := func(volume string) bool { return n.Spec.Labels[writerLabel+volume] == "" }
+	if volumes := s.Copies(); len(volumes) > 0 {
+		return slices.ContainsFunc(volumes, hasMoved)
+	}
+	return slices.Contains(placement.Constraints, NotOnLostNodes)
 }

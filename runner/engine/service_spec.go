@@ -14,6 +14,9 @@ import (
 const (
 	// RestartDelay is how long the swarm waits before it replaces a task that has ended. A swarm has no backoff.
 	RestartDelay = 2 * time.Second
+	// FailoverDelay takes its place if the entrypoint restarts the app, so that a task ends mostly with its machine. The
+	// swarm needs about as long to create the next container.
+	FailoverDelay = time.Second
 	// MachineVariable gives a task the name of its machine. The swarm fills in the template for each task.
 	MachineVariable = plugin.EnvMachine + "={{.Node.Hostname}}"
 

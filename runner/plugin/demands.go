@@ -42,5 +42,8 @@ type Placer interface {
 	CheckPlacement(ctx context.Context, demands Demands, labels Labels) error
 }
 
+// Spare returns the machine that apps with one instance should avoid, or "".
+type Spare func(ctx context.Context) string
+
 // Labels returns the present labels of the cluster's machines, by the names of the machines in lower case.
 type Labels func(ctx context.Context) (map[string]map[string]string, error)

@@ -249,6 +249,7 @@ type DeployRequest struct {
 	Known    KnownVolumes
 	Siblings []Sibling
 	Labels   Labels
+	Spare    Spare // may be nil
 	// DryRun makes Plan return an error instead of creating or converting a volume.
 	DryRun bool
 	// KeepAddresses is for Comparer. It says that other apps would suffer if the instances were replaced needlessly.
@@ -380,6 +381,7 @@ type Deployment struct {
 	Sequence uint64
 	Data     []byte // the data of the deployment's plan
 	Copies   Copies // may be nil if the deployment mounts no volume with copies
+	Spare    Spare  // may be nil
 }
 
 // DestroyRequest is the input of Destroy.

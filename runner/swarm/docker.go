@@ -34,9 +34,12 @@ type State struct {
 	// Only managers know these fields.
 	ID        string // the ID of the swarm
 	JoinToken string // the token with which workers join
+	CreatedAt time.Time
 	Nodes     []Node // sorted by ID
 	// ShortCertificates is true if a node's certificate can expire while its machine is off for some weeks.
 	ShortCertificates bool
+	// IsPatient is true after SetPatient.
+	IsPatient bool
 	// Labels has the labels of machines as their nodes have them, by the IDs of the nodes.
 	Labels map[string]map[string]string
 }
@@ -46,9 +49,12 @@ type Node struct {
 	ID      string
 	Host    string
 	Manager bool // the node is a manager, or is becoming one
+	Leader  bool
 	Ready   bool // for a manager: the other managers reach it; for a worker: it takes tasks
 	Down    bool // the managers have lost contact with the node
 	Unknown bool // a new leader of the swarm has not heard from the node yet, and has not given up on it either
+
+	JoinedAt time.Time
 }
 
 const (
@@ -109,8 +115,10 @@ func addManagerState(ctx context.Context, e *engine.Engine, s *State) error {
 		return errs.New(errs.Unavailable, "list the nodes of the swarm: %w", err)
 	}
 	s.ID = found.Swarm.ID
+	s.CreatedAt = found.Swarm.CreatedAt
 	s.JoinToken = found.Swarm.JoinTokens.Worker
 	s.ShortCertificates = hasShortCertificates(found.Swarm)
+	s.IsPatient = found.Swarm.Spec.Dispatcher.HeartbeatPeriod == patientHeartbeat
 	s.Managers = nil // The list of nodes replaces the peers that the engine has reported.
 	s.Labels = map[string]map[string]string{}
 	for _, n := range nodes.Items {
@@ -133,6 +141,9 @@ func describeNode(n swarm.Node) Node {
 		Ready:   n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive,
 		Down:    n.Status.State == swarm.NodeStateDown,
 		Unknown: n.Status.State == swarm.NodeStateUnknown,
+		Leader:  n.ManagerStatus != nil && n.ManagerStatus.Leader,
+
+		JoinedAt: n.CreatedAt,
 	}
 	// "docker swarm init --force-new-cluster" drops the lost managers from the Raft group, but leaves them their role.
 	// Docker refuses to demote such a node, and removes it like a worker. It would only count it as down after 30 s.
@@ -221,30 +232,52 @@ func (Docker) SetManager(ctx context.Context, node string, manager bool) error {
 		}
 	}
 
-	found, err := e.NodeInspect(ctx, node, client.NodeInspectOptions{})
-	if err != nil {
-		return errs.New(errs.Unavailable, "inspect node %s of the swarm: %w", node, err)
-	}
-	spec := found.Node.Spec
-	spec.Role = swarm.NodeRoleWorker
+	role := swarm.NodeRoleWorker
 	if manager {
-		spec.Role = swarm.NodeRoleManager
+		role = swarm.NodeRoleManager
 	}
-	_, err = e.NodeUpdate(ctx, node, client.NodeUpdateOptions{Version: found.Node.Version, Spec: spec})
-	if err != nil {
-		return errs.New(errs.Unavailable, "make node %s of the swarm a %s: %w", node, spec.Role, err)
+	setRole := func() error {
+		if err := e.Managers.ChangeNode(ctx, node, func(spec *swarm.NodeSpec) { spec.Role = role }); err != nil {
+			return errs.New(errs.Unavailable, "make node %s of the swarm a %s: %w", node, role, err)
+		}
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+	if err := setRole(); err != nil {
+		return err
+	}
+
+	waiting, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()
-	for range pace.Attempts(ctx, roleInterval) {
+	for range pace.Attempts(waiting, roleInterval) {
 		// Errors are ignored, because the swarm may have no leader for a moment.
-		found, err = e.NodeInspect(ctx, node, client.NodeInspectOptions{})
-		if err == nil && hasRole(found.Node, spec.Role) {
-			return nil
+		found, err := e.NodeInspect(waiting, node, client.NodeInspectOptions{})
+		if err == nil && hasRole(found.Node, role) {
+			// The swarm tells a demoted node of its role only at the node's next change, or after up to 5 s: see
+			// reconcileRole in swarmkit. A promotion before that would take half a minute.
+			return setRole()
 		}
 	}
 	return errs.New(errs.Deadline, "node %s of the swarm has not become a %s within %s: "+
-		"check that the machines reach each other at the ports %s", node, spec.Role, roleTimeout, ports)
+		"check that the machines reach each other at the ports %s", node, role, roleTimeout, ports)
+}
+
+// NeedsRole reports whether a node has tasks whose placement asks for its role. The swarm ends them when that changes.
+func (Docker) NeedsRole(ctx context.Context, node string) (bool, error) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer e.Close()
+
+	running := client.Filters{}.Add("node", node).Add("desired-state", string(swarm.TaskStateRunning))
+	tasks, err := e.Managers.TaskList(ctx, client.TaskListOptions{Filters: running})
+	if err != nil {
+		return false, errs.New(errs.Unavailable, "list the containers of node %s: %w", node, err)
+	}
+	isOfRole := func(constraint string) bool { return strings.HasPrefix(constraint, "node.role") }
+	return slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool {
+		return t.Spec.Placement != nil && slices.ContainsFunc(t.Spec.Placement.Constraints, isOfRole)
+	}), nil
 }
 
 // Remove removes a node from the swarm, also if Docker does not count it as down yet. The node must not be a manager.

@@ -25,6 +25,14 @@ func Labels(cluster runnerpb.RunnerServiceClient) plugin.Labels {
 	}
 }
 
+// Spare returns a function that asks the cluster for its spare machine.
+func Spare(cluster runnerpb.RunnerServiceClient) plugin.Spare {
+	return func(ctx context.Context) string {
+		answer, _ := cluster.GetSwarm(ctx, &runnerpb.GetSwarmRequest{}) // No job fails for a preference.
+		return answer.GetSpare()
+	}
+}
+
 func byMachine(list []*machinepb.Labels) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, labels := range list {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"waypoint/api/runnerpb"
 	"waypoint/errs"
 )
@@ -14,13 +16,14 @@ import (
 type action int
 
 const (
-	nothing    action = iota
-	initialize        // make a swarm
-	join              // join the cluster's swarm as a worker
-	record            // record the swarm that this engine manages as the cluster's swarm
-	promote           // make a worker a manager
-	demote            // make a manager that is down a worker
-	lengthen          // give the nodes certificates that last
+	nothing     action = iota
+	initialize         // make a swarm
+	join               // join the cluster's swarm as a worker
+	record             // record the swarm that this engine manages as the cluster's swarm
+	promote            // make a worker a manager
+	demote             // make a manager that is down a worker
+	lengthen           // give the nodes certificates that last
+	endPatience        // undo what a change of the leader has left behind
 )
 
 // step is the next thing to do.
@@ -39,6 +42,13 @@ type view struct {
 
 	labels map[string]map[string]string // the labels of the machines, as plugin.Labels returns them
 	routes []string                     // the networks that any machine has a route to
+
+	isolated []string                          // the machines that must not be managers now
+	bootedAt map[string]*timestamppb.Timestamp // by the names of the machines
+}
+
+func (v view) isIsolated(n Node) bool {
+	return slices.ContainsFunc(v.isolated, func(host string) bool { return strings.EqualFold(host, n.Host) })
 }
 
 // next returns the next step for this engine, or an error that says what its user must do.
@@ -76,7 +86,14 @@ func (v view) next() (step, error) {
 	case e.ShortCertificates && !slices.ContainsFunc(e.Nodes, func(n Node) bool { return !n.Ready }):
 		return step{action: lengthen}, nil // The rotation would not end while a node is away.
 	}
-	return balance(e.Nodes, v.servers, v.longDown), nil
+
+	// The swarm counts a worker as ready for some seconds after it was isolated.
+	eligible := slices.DeleteFunc(slices.Clone(e.Nodes), func(n Node) bool { return !n.Manager && v.isIsolated(n) })
+	next := balance(eligible, v.servers, v.longDown)
+	if next.action == nothing && e.IsPatient {
+		return step{action: endPatience}, nil
+	}
+	return next, nil
 }
 
 // hasExpired reports whether the problem of an engine is the date of its certificate. Docker has only a text for that.

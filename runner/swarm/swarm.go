@@ -11,6 +11,9 @@
 //
 // Until its Docker restarts, a worker can become a manager only with the help of the manager through which it has
 // joined.
+//
+// Docker has no command that moves the leadership, but a leader that is demoted passes it on within two seconds. The
+// file leader.go builds on that.
 package swarm
 
 import (
@@ -53,6 +56,8 @@ type Engine interface {
 	Init(ctx context.Context, addr string, avoid ...string) error
 	Join(ctx context.Context, addr string, managers []string, token string) error
 	SetManager(ctx context.Context, node string, manager bool) error
+	SetPatient(ctx context.Context, isPatient bool) error
+	NeedsRole(ctx context.Context, node string) (bool, error)
 	Remove(ctx context.Context, node string) error
 	LengthenCertificates(ctx context.Context) error
 	Stranded(ctx context.Context) ([]Stranded, error)
@@ -160,6 +165,8 @@ func (m *Member) view(ctx context.Context, fence *deploymentpb.Fence) (view, err
 		servers:      int(recorded.GetServers()),
 		routes:       recorded.GetRoutes(),
 		longDown:     longDown,
+		isolated:     recorded.GetIsolated(),
+		bootedAt:     recorded.GetBootedAt(),
 		labels:       byMachine(recorded.GetLabels()),
 	}, nil
 }
@@ -246,6 +253,9 @@ func (m *Member) do(ctx context.Context, j job, v view, next step) error {
 	case lengthen:
 		fmt.Fprintln(j.output, "giving the nodes certificates that last while a machine is off")
 		return m.config.Engine.LengthenCertificates(ctx)
+	case endPatience:
+		fmt.Fprintln(j.output, "giving the swarm its usual heartbeat again")
+		return m.config.Engine.SetPatient(ctx, false)
 	case promote:
 		fmt.Fprintf(j.output, "making %s a manager\n", next.node.Host)
 		return m.config.Engine.SetManager(ctx, next.node.ID, true)

@@ -113,6 +113,21 @@ func TestEachRestoreTestIsRecordedAndRemoved(t *testing.T) {
 	})
 }
 
+func TestARestoreTestDoesNotWaitForALostMachine(t *testing.T) {
+	withManifest(t, func(s shop) {
+		s.Machine("z", "192.0.2.99")
+		s.Report("z", &machinepb.Facts{BootId: "boot1", Confines: true})
+		lost := map[string]*commandpb.MachineHealth_Condition{"z": {Silent: true, Lost: true}}
+		s.Lead(&commandpb.Command_MachineHealth{MachineHealth: &commandpb.MachineHealth{Conditions: lost}})
+		s.reports(func(*machinepb.Facts) {})
+
+		job := s.stepAfter(time.Hour)
+		if tx := s.Store.Read(); !job.GetSpec().TestsRestore() || tx.AwaitsOfflineRules(tx.Runner("a0.4.0"), job.GetSpec()) {
+			s.Errorf("the job is %v, want a restore test that waits for no firewall", job)
+		}
+	})
+}
+
 func TestRestoreTestNeedsRoomAndRules(t *testing.T) {
 	withManifest(t, func(s shop) {
 		<-time.After(time.Hour)

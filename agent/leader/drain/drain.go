@@ -16,6 +16,9 @@
 // happens once in each boot, and the leader gives up after four failed jobs. Databases that lack a member then get
 // one on the machine.
 //
+// The spare, which agent/leader/health chooses, is made the leader of the swarm as soon as all machines are healthy and
+// no job changes instances.
+//
 // # The reboot of a machine
 //
 // The example is "waypoint machine reboot b".
@@ -173,6 +176,9 @@ func (t Task) take(ctx context.Context, term leader.Term, tx *state.Tx, v view, 
 		}
 	}
 	spec := &jobpb.Spec{Operation: jobpb.Operation_OPERATION_MACHINE, Machine: s.submit}
+	if s.submit.GetAction() == jobpb.MachineWork_ACTION_LEAD {
+		spec.Target = &jobpb.Target{Host: m.GetName()} // Each other manager may be demoted on the way.
+	}
 	return errors.Join(serverErr, submit(ctx, term, spec))
 }
 

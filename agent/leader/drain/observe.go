@@ -32,6 +32,8 @@ type view struct {
 	forFault    bool // the machine is impaired, or was when the leader drained it
 	paused      bool // the last job about the machine has kept new tasks off it
 
+	calm calm // set for a machine without a drain
+
 	// jobs are the jobs about the machine in the current phase of its drain, or else in its boot, oldest first.
 	jobs      []*jobpb.Job
 	queuedFor string // what the newest of these jobs waits for, if it is queued
@@ -102,6 +104,7 @@ func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (
 		v.server.caughtUp, err = t.isCaughtUp(ctx, tx, v.server.node)
 	case machinepb.Drain_PHASE_UNSPECIFIED:
 		v.hasServices = lacksShare(m) && len(tx.Deployments(nil, false, 1)) > 0
+		v.calm = calmOf(tx)
 	}
 	return v, err
 }
@@ -133,6 +136,7 @@ func jobsAbout(tx *state.Tx, m *machinepb.Machine) (jobs []*jobpb.Job, paused bo
 				jobs = nil // The drain was dropped, and what was done for the machine before it no longer counts.
 				continue
 			}
+		case jobpb.MachineWork_ACTION_LEAD: // It leaves the node as it is.
 		default:
 			paused = paused && job.GetState() != jobpb.State_STATE_SUCCEEDED
 		}

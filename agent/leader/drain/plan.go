@@ -245,7 +245,7 @@ func lacksShare(m *machinepb.Machine) bool {
 // withoutDrain gives its share to a machine that is new, or that has returned without having been drained.
 func (v view) withoutDrain() (s steps) {
 	if !lacksShare(v.machine) {
-		return s
+		return v.leading()
 	}
 	// A forced drain of another machine may have dropped this machine's drain.
 	s.undrainServer = v.machine.GetSpreadBootId() == "" && v.server.isDrained()

@@ -1,6 +1,6 @@
 // Package health judges the machines, as a task of the leader. It records which of them are down, lost or impaired,
 // drains one that is impaired, and resumes it when it has been healthy for a while. DNS, jobs, volumes, databases and
-// the status all go by these records.
+// the status all go by these records. It also records which machine leads the swarm, and which one is the spare.
 //
 // It must not know how commands reach the cluster, nor how work leaves a machine.
 //
@@ -12,7 +12,8 @@
 //     machine, the leader first hands over.
 //  3. Plan drains the machine. Package agent/leader/drain takes its server out of DNS, and has its instances replaced.
 //     fsm/state/handover moves its volumes.
-//  4. The other machines refuse the swarm's traffic with it, in machine/firewall. Its primaries lose their locks.
+//  4. The other machines refuse the swarm's traffic with it, in machine/firewall. Its primaries lose their locks, and
+//     runner/swarm.Member.Demote takes it out of the swarm's managers, whose leader it would depose at its return.
 //  5. If it cannot hand its volumes over, Judge counts it as lost, which makes the moves takeovers.
 //  6. When the link works, the impairment ends, and with it the isolation. Plan resumes the machine after its probation.
 package health
@@ -30,6 +31,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
+	"waypoint/api/runnerpb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/pace"
@@ -114,21 +116,28 @@ func (t Task) awaitNeed(ctx context.Context) {
 func (t Task) Check(ctx context.Context, term leader.Term, known Signs) bool {
 	if tx := t.Store.Read(); !needsChecks(tx) {
 		clear(known)
-		if isNews(tx.Machines(), nil) {
-			t.apply(ctx, term, record(tx, nil))
+		if isNews(tx.Machines(), nil) || recordedRoles(tx.Machines()) != (Roles{}) {
+			t.apply(ctx, term, record(tx, nil, Roles{}))
 			return true
 		}
 		return false
 	}
-	t.look(ctx, t.Store.Read(), known)
+	hasAsked := t.look(ctx, t.Store.Read(), known)
 
 	// A commit can take seconds, in which nobody is asked. That time is no silence of the machines.
 	lookedAt := t.Now()
 
+	// The roles depend on all projects, so they are only reconsidered when there are new observations.
+	tx := t.Store.Read()
+	roles := recordedRoles(tx.Machines())
+	if hasAsked {
+		roles = AssignRoles(t.describe(tx, known, lookedAt), roles)
+	}
+
 	// An impairment leads to a drain, and that to a takeover. None of them should wait for the next look.
 	const steps = 3
 	for range steps {
-		if ctx.Err() != nil || !t.step(ctx, term, known, lookedAt) {
+		if ctx.Err() != nil || !t.step(ctx, term, known, roles, lookedAt) {
 			break
 		}
 	}
@@ -136,7 +145,7 @@ func (t Task) Check(ctx context.Context, term leader.Term, known Signs) bool {
 }
 
 // step records the conditions, or else acts on the recorded ones. It reports whether it has changed the state.
-func (t Task) step(ctx context.Context, term leader.Term, known Signs, lookedAt time.Time) (changed bool) {
+func (t Task) step(ctx context.Context, term leader.Term, known Signs, roles Roles, lookedAt time.Time) (changed bool) {
 	tx := t.Store.Read()
 	conditions := Judge(t.describe(tx, known, lookedAt))
 	for _, m := range tx.Machines() {
@@ -145,11 +154,11 @@ func (t Task) step(ctx context.Context, term leader.Term, known Signs, lookedAt 
 		}
 	}
 
-	if isNews(tx.Machines(), conditions) {
+	if isNews(tx.Machines(), conditions) || roles != recordedRoles(tx.Machines()) {
 		if t.hasHandedOver(tx, conditions) {
 			return false
 		}
-		return t.apply(ctx, term, record(tx, conditions))
+		return t.apply(ctx, term, record(tx, conditions, roles))
 	}
 
 	for _, kind := range Plan(tx, t.Now()) {
@@ -184,14 +193,15 @@ func (t Task) apply(ctx context.Context, term leader.Term, kind commandpb.Kind) 
 	return err == nil
 }
 
-// look updates the signs of life and the observations of all machines.
-func (t Task) look(ctx context.Context, tx *state.Tx, known Signs) {
+// look updates the signs of life and the observations of all machines. It reports whether it has asked any.
+func (t Task) look(ctx context.Context, tx *state.Tx, known Signs) (hasAsked bool) {
 	now := t.Now()
 	isInDoubt := false
 	for _, m := range tx.Machines() {
 		s := t.noteServer(tx, m, known, now)
 		isSilent := m.GetServer() != "" && now.Sub(s.lastAt) >= askAfter
-		isInDoubt = isInDoubt || isSilent || s.hasFailed || slices.ContainsFunc(s.observation.GetContacts(), hasMisses)
+		hasDoubts := s.observation.GetInDoubt() || slices.ContainsFunc(s.observation.GetContacts(), hasMisses)
+		isInDoubt = isInDoubt || isSilent || s.hasFailed || hasDoubts
 	}
 
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
@@ -208,7 +218,7 @@ func (t Task) look(ctx context.Context, tx *state.Tx, known Signs) {
 			continue
 		}
 
-		s.askedAt = now
+		s.askedAt, hasAsked = now, true
 		answers.Go(func() {
 			seen, answers := t.Observe(asking, m, s.hasFailed)
 			s.hasFailed = !answers
@@ -218,6 +228,7 @@ func (t Task) look(ctx context.Context, tx *state.Tx, known Signs) {
 			}
 		})
 	}
+	return hasAsked
 }
 
 func hasMisses(c *linkpb.Contact) bool { return c.GetMisses() > 0 }
@@ -261,7 +272,7 @@ func (t Task) isBooting(tx *state.Tx) bool {
 
 // describe returns all that Judge goes by.
 func (t Task) describe(tx *state.Tx, known Signs, now time.Time) World {
-	w := World{Now: now}
+	w := World{Now: now, BeforeVersion10: tx.Meta().NodeVersion < 10}
 	isBooting := t.isBooting(tx)
 	for _, m := range tx.Machines() {
 		s := known[m.GetTokenId()]
@@ -276,6 +287,7 @@ func (t Task) describe(tx *state.Tx, known Signs, now time.Time) World {
 			SinceLastFault: now.Sub(s.impairedAt),
 			Leads:          m.GetServer() == t.Server,
 			Evacuating:     tx.MachineStatus(m.GetName()).Evacuating,
+			Manages:        tx.MachineRunner(m.GetName()).GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_MANAGER,
 			Work:           func() Work { return workOn(tx, m.GetName(), now) },
 		}
 		if now.Sub(s.observedAt) < observationLife {
@@ -296,9 +308,11 @@ func (c Condition) toProto() *commandpb.MachineHealth_Condition {
 	}
 }
 
-// record returns the command that records conditions.
-func record(tx *state.Tx, conditions map[string]Condition) commandpb.Kind {
-	health := &commandpb.MachineHealth{Conditions: map[string]*commandpb.MachineHealth_Condition{}}
+// record returns the command that records conditions and roles.
+func record(tx *state.Tx, conditions map[string]Condition, roles Roles) commandpb.Kind {
+	health := &commandpb.MachineHealth{
+		Conditions: map[string]*commandpb.MachineHealth_Condition{}, SwarmLeader: roles.SwarmLeader, Spare: roles.Spare,
+	}
 	for _, m := range tx.Machines() {
 		if condition := conditions[m.GetName()].toProto(); condition != nil {
 			health.Conditions[m.GetName()] = condition

@@ -9,6 +9,7 @@ import (
 
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/clock"
 )
 
 const (
@@ -22,6 +23,10 @@ const (
 	// a pause of 2 s does not cause.
 	doubtfulMisses = 2
 	brokenMisses   = 4
+	// slowMisses is how long a machine whose packets arrive may be too busy to finish an exchange.
+	slowMisses = 30
+	// unheardAfter is a silence that only a failure explains, since the leader asks again after askAfter.
+	unheardAfter = time.Second
 
 	// holdTime is how long an impairment outlasts its evidence, so that a link that flaps does not upset the swarm.
 	holdTime = 15 * time.Second
@@ -32,6 +37,8 @@ const (
 	joinTime = 15 * time.Minute
 	// lastRoundTime is how long a machine that is drained for a fault may take to hand its volumes over.
 	lastRoundTime = 6 * time.Second
+	// stepDownTime is how long the swarm's leader may take to pass its role on, before it is isolated.
+	stepDownTime = 4 * time.Second
 )
 
 // World is all that Judge goes by.
@@ -39,6 +46,8 @@ type World struct {
 	// Now is when the evidence was gathered. All durations end then, however late it is judged.
 	Now      time.Time
 	Machines []Machine
+	// BeforeVersion10 is true while servers of release 0.7 may read the conditions, and know fewer causes.
+	BeforeVersion10 bool
 }
 
 // Machine is what the leader knows of a machine.
@@ -54,11 +63,21 @@ type Machine struct {
 	SinceLastFault time.Duration
 	// Leads is true for the leader's own machine, and Evacuating for one whose containers have to leave it.
 	Leads, Evacuating bool
+	// Manages is true if its Docker engine is a manager of the swarm.
+	Manages bool
 	// Work is a function because it depends on all projects, and few decisions need it.
 	Work func() Work
 }
 
 func (m Machine) name() string { return m.Row.GetName() }
+
+// leadsSwarm goes by the record while the machine does not answer.
+func (m Machine) leadsSwarm() bool {
+	if m.Observation == nil {
+		return m.Row.GetLeadsSwarm()
+	}
+	return m.Observation.GetLeadsSwarm()
+}
 
 // Condition is the state of one machine. The zero value is healthy.
 type Condition struct {
@@ -78,10 +97,13 @@ func Judge(w World) map[string]Condition {
 		conditions[m.name()] = w.judgeContact(m)
 	}
 
-	found := w.findImpairments(conditions)
+	found := w.findImpairments()
 	for _, m := range w.Machines {
 		condition := conditions[m.name()]
 		condition.Impairment, condition.IsEvident = applyHysteresis(m, found[m.name()], condition.Silent)
+		if condition.Impairment.IsOfLink() {
+			condition.Impairment.Isolates = !w.mayStepDown(m)
+		}
 		condition.CannotHandOver = w.cannotHandOver(m, condition.Impairment)
 		conditions[m.name()] = condition
 	}
@@ -107,10 +129,6 @@ func (w World) judgeContact(m Machine) Condition {
 	}
 
 	witnesses := w.witnesses(m, false)
-	reaches := func(c *linkpb.Contact) bool {
-		// A probe that has only just begun has no misses either.
-		return (c.GetMisses() == 0 && !c.GetStarting()) || c.GetAnswer() == linkpb.Contact_ANSWER_SMALL
-	}
 	if slices.ContainsFunc(witnesses, reaches) {
 		return Condition{}
 	}
@@ -124,8 +142,20 @@ func (w World) judgeContact(m Machine) Condition {
 	return Condition{Silent: true, Lost: isOverdue && (m.Row.GetLost() || !slices.ContainsFunc(witnesses, mayReach))}
 }
 
+func reaches(c *linkpb.Contact) bool {
+	// A probe that has only just begun has no misses either.
+	hasNoMisses := c.GetMisses() == 0 && !c.GetStarting()
+	return hasNoMisses || c.GetAnswer() == linkpb.Contact_ANSWER_SMALL || c.GetOnlyOldConnections()
+}
+
+// mayBeOff reports whether nobody hears from a machine. A new leader counts its silence only from the election, while
+// the other machines have missed it for longer, and must not take that for broken links.
+func (w World) mayBeOff(m Machine) bool {
+	return m.Silence >= unheardAfter && !slices.ContainsFunc(w.witnesses(m, false), reaches)
+}
+
 // findImpairments returns the impairments for which there is evidence now, by the names of their machines.
-func (w World) findImpairments(contact map[string]Condition) map[string]*machinepb.Impairment {
+func (w World) findImpairments() map[string]*machinepb.Impairment {
 	found := map[string]*machinepb.Impairment{}
 	var sound []Machine // Only a link between two of these is a fault of its own.
 	absent := 0
@@ -136,7 +166,7 @@ func (w World) findImpairments(contact map[string]Condition) map[string]*machine
 		case fault != nil && !isExcused && !isInMaintenance(m):
 			found[m.name()] = fault
 			absent++
-		case fault != nil, contact[m.name()].Silent:
+		case fault != nil, w.mayBeOff(m):
 			absent++
 		case !isExcused:
 			sound = append(sound, m)
@@ -149,17 +179,57 @@ func (w World) findImpairments(contact map[string]Condition) map[string]*machine
 		switch {
 		case ends[m.name()] != nil:
 			found[m.name()] = ends[m.name()]
-		case !hasBrokenLinks && w.isMissedBySwarm(m):
+		case hasBrokenLinks: // They explain the other symptoms.
+		case w.isMissedBySwarm(m):
 			found[m.name()] = &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_SWARM}
+		case w.lacksEgress(m):
+			found[m.name()] = &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_EGRESS}
+		}
+	}
+
+	for _, impairment := range found {
+		if w.BeforeVersion10 && impairment.GetCause() == machinepb.Impairment_CAUSE_CONNECTIONS {
+			impairment.Cause = machinepb.Impairment_CAUSE_LINK
 		}
 	}
 	return found
 }
 
+// lacksEgress reports whether the containers of a machine reach no other one, while all others have no such problem.
+// Otherwise a firewall in between is more likely.
+func (w World) lacksEgress(m Machine) bool {
+	counts := map[linkpb.Observation_Egress]int{}
+	for _, other := range w.Machines {
+		counts[other.Observation.GetEgress()]++
+	}
+
+	isAlone := counts[linkpb.Observation_EGRESS_FAILS] == 1 && counts[linkpb.Observation_EGRESS_WORKS] > 0
+	return m.Observation.GetEgress() == linkpb.Observation_EGRESS_FAILS && isAlone && !w.BeforeVersion10 && !isInMaintenance(m)
+}
+
+// mayStepDown reports whether the isolation of the swarm's leader still waits for a successor, whom its evacuation
+// brings about. An election would take 20 s.
+func (w World) mayStepDown(m Machine) bool {
+	if !m.Row.GetLeadsSwarm() || m.Row.GetImpairment().GetIsolates() {
+		return false
+	}
+	return !m.Evacuating || w.Now.Sub(takenOutAt(m)) < stepDownTime
+}
+
+// takenOutAt returns since when a machine is drained for its impairment. An admin may have drained it long before.
+func takenOutAt(m Machine) time.Time {
+	return clock.Later(m.Row.GetDrain().GetStartedAt().AsTime(), m.Row.GetImpairment().GetSince().AsTime())
+}
+
 // isExcused reports whether parts of a machine are expected to fail now, or whether it cannot be judged.
 func (w World) isExcused(m Machine) bool {
 	isJoining := m.Row.GetSpreadBootId() == "" && w.Now.Sub(m.Row.GetCreatedAt().AsTime()) < joinTime
-	if !m.Row.GetFacts().GetObserves() || isJoining || m.MayBeBooting {
+	if !m.Row.GetFacts().GetObserves() || isJoining || m.MayBeBooting || m.Observation.GetBooting() {
+		return true
+	}
+
+	// The others still miss a machine in the moment of its return, before that is recorded.
+	if m.Row.GetDownSince() != nil && m.Row.GetImpairment() == nil {
 		return true
 	}
 
@@ -185,7 +255,17 @@ func isInMaintenance(m Machine) bool {
 
 // ownFault returns the impairment that a machine has whatever its links do, or nil.
 func (w World) ownFault(m Machine) *machinepb.Impairment {
+	shortage := m.Observation.GetShortage()
+	if w.BeforeVersion10 {
+		shortage = linkpb.Observation_SHORTAGE_UNSPECIFIED
+	}
+
+	// A shortage comes first, because the other parts fail in its wake.
 	switch {
+	case shortage == linkpb.Observation_SHORTAGE_MEMORY:
+		return &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_MEMORY, Urgent: true}
+	case shortage == linkpb.Observation_SHORTAGE_PROCESSES:
+		return &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_PROCESSES, Urgent: true}
 	case m.Observation.GetDisk() == linkpb.Observation_DISK_READ_ONLY:
 		return &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_DISK_READ_ONLY, Urgent: true}
 	case m.Observation.GetDisk() == linkpb.Observation_DISK_STALLS:
@@ -207,6 +287,10 @@ func (w World) ownFault(m Machine) *machinepb.Impairment {
 
 // lacksService reports whether the other machines reach a machine, but not its service.
 func (w World) lacksService(m Machine) bool {
+	if m.Observation != nil {
+		return false // The service has just answered the leader, so it is only slow.
+	}
+
 	witnesses := w.witnesses(m, false)
 	isAnswered := func(c *linkpb.Contact) bool {
 		return c.GetMisses() == 0 || c.GetAnswer() == linkpb.Contact_ANSWER_SMALL
@@ -255,6 +339,13 @@ func applyHysteresis(m Machine, found *machinepb.Impairment, isSilent bool) (_ *
 		return found, found != nil
 	}
 
+	// Links that lose many packets fail in turn, and in ever other ways.
+	if old.IsOfLink() && found.IsOfLink() {
+		old.Peers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.GetPeers(), found.GetPeers()))))
+		old.Cause = min(old.GetCause(), found.GetCause())
+		return old, true
+	}
+
 	// The swarm misses the machine in the wake of most other faults, and always while that is isolated.
 	const ofSwarm = machinepb.Impairment_CAUSE_SWARM
 	isAftermath := found.GetCause() == ofSwarm && old.GetCause() != ofSwarm
@@ -262,10 +353,11 @@ func applyHysteresis(m Machine, found *machinepb.Impairment, isSilent bool) (_ *
 		return found, true
 	}
 
-	// Nothing shows whether a machine that is off has been mended.
+	// Nothing shows whether a machine that is off, or still boots, has been mended.
+	isUnknown := isSilent || m.Observation.GetBooting()
 	isHeld := m.SinceLastFault < holdTime && old.GetCause() != ofSwarm
-	if isSilent || isHeld {
-		return old, isSilent
+	if isUnknown || isHeld {
+		return old, isUnknown
 	}
 	return found, found != nil
 }
@@ -279,14 +371,15 @@ func (w World) cannotHandOver(m Machine, impairment *machinepb.Impairment) bool 
 	switch impairment.GetCause() {
 	case machinepb.Impairment_CAUSE_SERVICE, machinepb.Impairment_CAUSE_DOCKER_HANGS:
 		return true
-	case machinepb.Impairment_CAUSE_SWARM:
-		return false // The rounds need no swarm.
+	case machinepb.Impairment_CAUSE_SWARM, machinepb.Impairment_CAUSE_EGRESS:
+		return false // The rounds need neither.
 	}
 	reachesNobody := len(impairment.Unreached()) == len(w.Machines)-1
-	if impairment.IsOfDisk() || reachesNobody || m.Row.GetLost() {
+	if impairment.StopsPrograms() || reachesNobody || m.Row.GetLost() {
 		return true
 	}
 
-	began := m.Row.GetDrain().GetStartedAt().AsTime()
-	return w.Now.Sub(began) >= lastRoundTime && m.Work().Movable > 0
+	// The time begins when the impairment is recorded.
+	isOverdue := m.Row.GetImpairment() != nil && w.Now.Sub(takenOutAt(m)) >= lastRoundTime
+	return isOverdue && m.Work().Movable > 0
 }

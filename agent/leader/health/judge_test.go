@@ -138,9 +138,14 @@ func TestTheEndOfALinkThatCostsLeastIsImpaired(t *testing.T) {
 		}, []string{"c:CAUSE_LINK"}},
 		{"not the leader of the swarm", func(s *scene) {
 			s.cut(1, 2, 4)
-			s.work[2].Volumes = 9
+			s.work[1].Unique, s.work[2].Volumes = 1, 9
 			s.Machines[1].Observation.LeadsSwarm = true
 		}, []string{"c:CAUSE_LINK"}},
+		{"even that, if it is spare", func(s *scene) {
+			s.cut(1, 2, 4)
+			s.work[2].Unique = 1
+			s.Machines[1].Observation.LeadsSwarm = true
+		}, []string{"b:CAUSE_LINK"}},
 		{"even that, if the other has data that cannot move", func(s *scene) {
 			s.cut(1, 2, 4)
 			s.work[2].IsBound = true
@@ -165,6 +170,10 @@ func TestTheEndOfALinkThatCostsLeastIsImpaired(t *testing.T) {
 		{"none of release 0.6", func(s *scene) {
 			s.cut(1, 2, 60)
 			s.Machines[2].Row.Facts.Observes = false
+		}, nil},
+		{"none that returns in this moment", func(s *scene) {
+			s.cut(1, 2, 60)
+			s.Machines[2].Row.DownSince = timestamppb.New(s.Now.Add(-time.Minute))
 		}, nil},
 		{"none that has only just returned", func(s *scene) {
 			s.cut(1, 2, 60)
@@ -215,6 +224,102 @@ func TestFaultsOfAMachineItself(t *testing.T) {
 			s.Machines[1].Row.RecoveredAt = timestamppb.New(s.Now.Add(-time.Second))
 			s.Machines[1].Observation.SwarmMisses = []string{"a", "c"}
 		}, nil},
+	})
+}
+
+func TestWhatAppsNeed(t *testing.T) {
+	lack := func(shortage linkpb.Observation_Shortage) func(*scene) {
+		return func(s *scene) {
+			s.Machines[1].Observation.Shortage = shortage
+			s.Machines[1].Observation.Docker = linkpb.Observation_DOCKER_HANGS
+		}
+	}
+	refuseNew := func(s *scene) {
+		for _, peer := range []int{0, 2} {
+			s.miss(1, peer, 4, linkpb.Contact_ANSWER_UNSPECIFIED)
+		}
+		for _, c := range s.Machines[1].Observation.GetContacts() {
+			c.OnlyOldConnections = true
+		}
+	}
+	egress := func(all ...linkpb.Observation_Egress) func(*scene) {
+		return func(s *scene) {
+			for i, found := range all {
+				s.Machines[i].Observation.Egress = found
+			}
+		}
+	}
+	const works, fails = linkpb.Observation_EGRESS_WORKS, linkpb.Observation_EGRESS_FAILS
+
+	checkJudgments(t, []judgment{
+		{"memory", lack(linkpb.Observation_SHORTAGE_MEMORY), []string{"b:CAUSE_MEMORY"}},
+		{"processes, without which no volume is handed over", func(s *scene) {
+			lack(linkpb.Observation_SHORTAGE_PROCESSES)(s)
+			s.drain(1, 0)
+		}, []string{"b:CAUSE_PROCESSES", "b:lost"}},
+		{"nothing while it boots", func(s *scene) {
+			lack(linkpb.Observation_SHORTAGE_MEMORY)(s)
+			s.Machines[1].Observation.Booting = true
+		}, nil},
+		{"new connections", refuseNew, []string{"b:CAUSE_CONNECTIONS"}},
+		{"new connections, in the words of release 0.7", func(s *scene) {
+			refuseNew(s)
+			s.BeforeVersion10 = true
+		}, []string{"b:CAUSE_LINK"}},
+		{"a way out", egress(works, fails, works), []string{"b:CAUSE_EGRESS"}},
+		{"no way out that another machine lacks too", egress(works, fails, fails), nil},
+	})
+}
+
+func TestAMachineThatIsOffHasNoBrokenLinks(t *testing.T) {
+	s := newScene(3)
+	s.powerOff(1, 5)
+	s.Machines[1].Silence = 2 * time.Second // It was the leader until then.
+	if got := s.summary(); got != nil {
+		t.Errorf("the conditions are %q, want none yet", got)
+	}
+}
+
+func TestTheSwarmsLeaderIsIsolatedOnlyAfterItsChanceToStepDown(t *testing.T) {
+	for _, c := range []struct {
+		leads    bool
+		drained  time.Duration
+		isolates bool
+	}{{true, time.Second, false}, {false, time.Second, true}, {true, stepDownTime, true}} {
+		s := newScene(3)
+		s.cut(1, 2, 4)
+		s.work[2].IsBound = true
+		s.Machines[1].Row.LeadsSwarm = true
+		s.drain(1, c.drained)
+
+		s.Machines[1].Row.LeadsSwarm = c.leads
+		if got := Judge(s.World)["b"].Impairment.GetIsolates(); got != c.isolates {
+			t.Errorf("%s after the drain, with leads = %t, isolates = %t, want %t", c.drained, c.leads, got, c.isolates)
+		}
+	}
+}
+
+// An overloaded machine answers late, in the mesh too, but its kernel takes all packets, and the leader hears from it.
+func TestOverloadedMachinesAreNotImpaired(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := newScene(rapid.IntRange(3, 5).Draw(t, "machines"))
+		late := []linkpb.Contact_Answer{linkpb.Contact_ANSWER_SMALL, linkpb.Contact_ANSWER_HANGS}
+		for i, m := range s.Machines {
+			s.Machines[i].Silence = time.Duration(rapid.Int64Range(0, int64(downAfter)-1).Draw(t, "silence"))
+			for _, c := range m.Observation.GetContacts() {
+				if rapid.Bool().Draw(t, "is late") {
+					c.Misses = rapid.Uint32Range(1, slowMisses-1).Draw(t, "misses")
+					c.Answer = rapid.SampledFrom(late).Draw(t, "answer")
+					c.Slow = c.GetAnswer() == linkpb.Contact_ANSWER_SMALL
+				}
+				inMesh := &linkpb.Contact{Machine: c.GetMachine(), InMesh: true, Misses: c.GetMisses()}
+				m.Observation.Contacts = append(m.Observation.Contacts, inMesh)
+			}
+		}
+
+		if got := s.summary(); got != nil {
+			t.Fatalf("the conditions are %q, want none", got)
+		}
 	})
 }
 

@@ -26,8 +26,9 @@ func findFaults(machines []Machine) faults {
 	}
 
 	for _, m := range machines {
-		for _, c := range m.Observation.GetContacts() {
-			if c.GetMisses() < doubtfulMisses || c.GetStarting() || all[c.GetMachine()] == nil {
+		contacts := m.Observation.GetContacts()
+		for _, c := range contacts {
+			if c.GetMisses() < doubtfulMisses || c.GetStarting() || all[c.GetMachine()] == nil || isSlow(contacts, c) {
 				continue
 			}
 
@@ -43,8 +44,19 @@ func findFaults(machines []Machine) faults {
 	return all
 }
 
+// isSlow reports whether the packets of one contact of a machine arrive, and only the answers are late. A busy peer
+// also delays the packets of the mesh, so the contact outside of it decides.
+func isSlow(all []*linkpb.Contact, c *linkpb.Contact) bool {
+	return c.GetMisses() < slowMisses && slices.ContainsFunc(all, func(other *linkpb.Contact) bool {
+		isLate := other.GetSlow() || other.GetAnswer() == linkpb.Contact_ANSWER_HANGS
+		return other.GetMachine() == c.GetMachine() && (other == c || !other.GetInMesh()) && isLate
+	})
+}
+
 func causeOf(c *linkpb.Contact) machinepb.Impairment_Cause {
 	switch {
+	case c.GetOnlyOldConnections():
+		return machinepb.Impairment_CAUSE_CONNECTIONS
 	case c.GetAnswer() == linkpb.Contact_ANSWER_SMALL:
 		return machinepb.Impairment_CAUSE_LARGE_PACKETS
 	case c.GetInMesh():
@@ -87,8 +99,10 @@ func (all faults) compare(a, b Machine) int {
 		falseFirst(!a.Evacuating, !b.Evacuating),
 		falseFirst(!isOut(a), !isOut(b)),
 		falseFirst(workA.IsBound, workB.IsBound),
-		// The swarm counts the other end as down anyway, and would need an election.
-		falseFirst(a.Observation.GetLeadsSwarm(), b.Observation.GetLeadsSwarm()),
+		// No site notices if that is the spare, even if the swarm must elect another leader.
+		falseFirst(!workA.isNone(), !workB.isNone()),
+		// Otherwise, sites might have to wait for that election.
+		falseFirst(a.leadsSwarm(), b.leadsSwarm()),
 		cmp.Compare(workA.Volumes+workA.Primaries, workB.Volumes+workB.Primaries),
 		cmp.Compare(workA.Instances, workB.Instances),
 		falseFirst(a.Leads, b.Leads),
@@ -108,7 +122,7 @@ func falseFirst(a, b bool) int {
 // impairmentFor describes the faulty links of one machine, by its peers. It returns nil while they are only in doubt.
 func impairmentFor(links map[string]fault) *machinepb.Impairment {
 	impairment := &machinepb.Impairment{
-		Cause: machinepb.Impairment_CAUSE_MESH, Peers: slices.Sorted(maps.Keys(links)), Urgent: true, Isolates: true,
+		Cause: machinepb.Impairment_CAUSE_CONNECTIONS, Peers: slices.Sorted(maps.Keys(links)), Urgent: true, Isolates: true,
 	}
 	var misses uint32
 	for _, f := range links {

@@ -7,6 +7,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/databasepb"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/machinepb"
 	"waypoint/database/members"
 	"waypoint/fsm/state"
@@ -15,6 +16,9 @@ import (
 
 // harmlessTime is how long a fault may last that no visitor notices, before its machine is drained.
 const harmlessTime = 30 * time.Second
+
+// blockingTime takes its place for a Docker that hangs while a job may wait for its containers to start or stop.
+const blockingTime = 3 * time.Second
 
 // Plan returns the commands that the recorded health of the machines calls for.
 func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind) {
@@ -38,8 +42,21 @@ func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind) {
 
 func isDrainDue(tx *state.Tx, m *machinepb.Machine, now time.Time) bool {
 	impairment := m.GetImpairment()
-	hasLasted := impairment.GetUrgent() || now.Sub(impairment.GetSince().AsTime()) >= harmlessTime
+	tolerated := harmlessTime
+	if impairment.GetCause() == machinepb.Impairment_CAUSE_DOCKER_HANGS && mayBlockJobs(tx, m) {
+		tolerated = blockingTime
+	}
+
+	hasLasted := impairment.GetUrgent() || now.Sub(impairment.GetSince().AsTime()) >= tolerated
 	return hasLasted && tx.MayDrainAutomatically(m)
+}
+
+// mayBlockJobs reports whether jobs change instances, but none on the machine itself. There, a build may only keep Docker
+// busy.
+func mayBlockJobs(tx *state.Tx, m *machinepb.Machine) bool {
+	jobs := tx.InstanceJobs()
+	runsThere := func(job *jobpb.Job) bool { return tx.Runner(job.GetRunnerId()).GetHost() == m.GetName() }
+	return len(jobs) > 0 && !slices.ContainsFunc(jobs, runsThere)
 }
 
 func isResumeDue(tx *state.Tx, m *machinepb.Machine, now time.Time) bool {
@@ -47,10 +64,14 @@ func isResumeDue(tx *state.Tx, m *machinepb.Machine, now time.Time) bool {
 		return false
 	}
 
-	// A machine on probation is better than one that fails now, whose drain it would also hold up.
-	isNeeded := slices.ContainsFunc(tx.Machines(), func(other *machinepb.Machine) bool {
-		return other.GetImpairment().GetUrgent() || other.GetLost()
-	})
+	// A machine on probation is better than one that fails now, whose drain it would also hold up. One that is lost
+	// holds up nothing, and may be so for weeks.
+	failsNow := func(other *machinepb.Machine) bool {
+		return other.GetImpairment().GetUrgent() && !other.GetImpairment().GetOverruled()
+	}
+	isLost := func(other *machinepb.Machine) bool { return other.GetLost() }
+	isOneOfFew := slices.ContainsFunc(tx.Machines(), isLost) && !tx.HasMajorityWithout(m)
+	isNeeded := slices.ContainsFunc(tx.Machines(), failsNow) || isOneOfFew
 	return isNeeded || now.Sub(m.GetRecoveredAt().AsTime()) >= state.Probation(m)
 }
 
@@ -59,9 +80,14 @@ type Work struct {
 	// Volumes counts the volumes with copies that the machine writes to, and Movable those that a copy could take over.
 	Volumes, Movable     int
 	Primaries, Instances int
+	// Unique counts the instances whose app runs on no other machine, because it has one instance or volumes with copies.
+	Unique int
 	// IsBound is true if a site has data that cannot leave the machine. Forks and previews do not count.
 	IsBound bool
 }
+
+// isNone reports whether all sites go on without the machine as they are.
+func (w Work) isNone() bool { return w.Volumes+w.Primaries+w.Unique == 0 }
 
 func workOn(tx *state.Tx, host string, now time.Time) (w Work) {
 	bind := func(project, workspace string) { w.IsBound = w.IsBound || !tx.IsDisposable(project, workspace) }
@@ -99,7 +125,17 @@ func workOn(tx *state.Tx, host string, now time.Time) (w Work) {
 	for _, instance := range tx.Instances(nil, "", false) {
 		if instance.GetMachine() == host && instance.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED {
 			w.Instances++
+			if isUnique(tx, tx.Deployment(instance.GetDeploymentId())) {
+				w.Unique++
+			}
 		}
 	}
 	return w
+}
+
+// isUnique reports whether a site is down with the machine of a deployment's instance, until the swarm has replaced that.
+func isUnique(tx *state.Tx, d *deploymentpb.Deployment) bool {
+	isOnOneMachine := d.GetInstances() <= 1 || len(d.GetStorage().GetMountedCopies()) > 0
+	isInSwarm := d.GetPlugin() == "docker" && d.GetHost() == "" && !d.GetDatabase()
+	return isOnOneMachine && isInSwarm && !tx.IsDisposable(d.GetApp().GetProject(), d.GetApp().GetWorkspace())
 }

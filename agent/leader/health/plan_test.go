@@ -1,12 +1,15 @@
 package health_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
+	"waypoint/api/deploymentpb"
+	"waypoint/api/jobpb"
 	"waypoint/api/linkpb"
 	"waypoint/api/machinepb"
 	"waypoint/internal/ids"
@@ -17,6 +20,10 @@ import (
 func simulateObserved(t *testing.T, test func(c *cluster)) {
 	simulate(t, func(c *cluster) {
 		c.id, _ = rpctest.Copies(c.Fixture)
+		for _, job := range c.Store.Read().InstanceJobs() {
+			fence := &deploymentpb.Fence{JobId: job.GetId(), Attempt: 1}
+			c.Lead(&commandpb.Command_JobExpire{JobExpire: &commandpb.JobExpire{Fence: fence, RestoreId: ids.New()}})
+		}
 		for _, name := range []string{"a", "b", "c"} {
 			c.Report(name, &machinepb.Facts{BootId: "boot1", Observes: true, Store: &copiespb.StoreFacts{Key: []byte(name)}})
 			c.Lead(&commandpb.Command_MachineProgress{MachineProgress: &commandpb.MachineProgress{Name: name, SpreadBootId: "boot1"}})
@@ -86,6 +93,14 @@ func TestAFaultThatHarmsNoVisitorWaits30Seconds(t *testing.T) {
 	})
 }
 
+func TestADockerThatHangsHoldsUpNoDeployment(t *testing.T) {
+	simulateObserved(t, func(c *cluster) {
+		c.Job(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_UP, Project: "shop", Workspace: "staging"})
+		c.setDocker("b", hangs)
+		c.wantDrained(6*time.Second, "b")
+	})
+}
+
 func TestNothingIsDrainedIfTheOthersAreNoBetter(t *testing.T) {
 	simulateObserved(t, func(c *cluster) {
 		for _, name := range []string{"a", "b", "c"} {
@@ -107,6 +122,45 @@ func TestAMachineOnProbationMakesWayForOneThatFails(t *testing.T) {
 		c.wantDrained(2*clearTime, "b")
 		c.setDocker("c", stopped)
 		c.wantDrained(3*time.Second, "c")
+	})
+}
+
+func TestALostMachineEndsAProbationOnlyIfTooFewAreLeft(t *testing.T) {
+	for further, want := range map[int]string{0: "", 2: "b"} {
+		simulateObserved(t, func(c *cluster) {
+			for i := range further {
+				c.Machine(string(rune('d'+i)), fmt.Sprint("192.0.2.", 4+i))
+			}
+			c.setDocker("b", stopped)
+			c.wantDrained(3*time.Second, "b")
+			c.aOff.Store(true)
+			c.setDocker("b", runs)
+			c.wantDrained(2*clearTime, want)
+		})
+	}
+}
+
+func TestAFaultDuringAnAdminsDrainLeavesTimeForTheLastRound(t *testing.T) {
+	simulateObserved(t, func(c *cluster) {
+		drain := &commandpb.MachineDrain{Name: "a", Id: ids.New(), Reason: machinepb.Drain_REASON_MANUAL}
+		c.Do(&commandpb.Command_MachineDrain{MachineDrain: drain})
+		c.pass(time.Minute)
+
+		c.setDocker("a", stopped)
+		c.pass(5 * time.Second)
+		if a := c.Store.Read().Machine("a"); a.GetLost() || a.GetImpairment() == nil {
+			t.Errorf("5 s after its fault, the machine is %v, want it impaired, but not lost", a)
+		}
+	})
+}
+
+func TestTheRolesInTheSwarmAreRecordedOnce(t *testing.T) {
+	simulateObserved(t, func(c *cluster) {
+		c.observations.Store("b", &linkpb.Observation{LeadsSwarm: true})
+		c.pass(time.Hour)
+		if b := c.Store.Read().Machine("b"); !b.GetLeadsSwarm() || c.term.commands.Load() != 1 {
+			t.Errorf("after %d commands, the machine is %v, want one that makes it the leader", c.term.commands.Load(), b)
+		}
 	})
 }
 

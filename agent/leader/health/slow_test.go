@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,6 +41,25 @@ func TestSlowCommitsMakeNoHealthyMachineDown(t *testing.T) {
 					t.Errorf("commands = %d, want 2", got)
 				}
 			})
+		})
+	}
+}
+
+func TestNoSequenceOfSlowCommitsHarmsAHealthyMachine(t *testing.T) {
+	for seed := range uint64(10) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		simulateObserved(t, func(c *cluster) {
+			for range 20 {
+				c.term.delay.Store(random.Int64N(int64(12 * time.Second)))
+				c.setDocker("c", []linkpb.Observation_Docker{hangs, runs}[random.IntN(2)])
+				c.after(time.Duration(random.Int64N(int64(20*time.Second))), 1)
+
+				for _, name := range []string{"a", "b"} {
+					if status := c.Store.Read().MachineStatus(name); !status.IsHealthy() || !status.Schedulable {
+						t.Fatalf("seed %d: the status of %s is %+v, want it healthy and at work", seed, name, status)
+					}
+				}
+			}
 		})
 	}
 }

@@ -165,9 +165,10 @@ func (c capacity) best(job *jobpb.Job) (best string) {
 	return best
 }
 
-// isDoubtful reports whether a job would probably fail on a runner. An impaired machine may be drained only later, or never.
+// isDoubtful reports whether a job would probably fail on a runner. An impaired machine may be drained only later, or never,
+// and the runner of a lost one stays attached for a while.
 func (c capacity) isDoubtful(runnerID string) bool {
-	return c.silent[runnerID] || c.tx.MachineStatus(c.tx.Runner(runnerID).GetHost()).Impaired
+	return c.silent[runnerID] || !c.tx.MachineStatus(c.tx.Runner(runnerID).GetHost()).IsHealthy()
 }
 
 // confines reports whether a runner can confine a job as far as the job needs that.

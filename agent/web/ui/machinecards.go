@@ -23,6 +23,7 @@ const (
 type machineCard struct {
 	Name, Addr string
 	Up, Leader bool
+	Spare      bool
 	ByHand     string // what was set up by hand there; empty for a machine of "waypoint machine"
 	State      state
 	Meters     []machineResource
@@ -71,6 +72,7 @@ func machineCards(list *machinepb.ListResponse, volumes []*volumepb.Volume, a *a
 			Up:     status.GetUp(),
 			State:  machineState(status, list.GetCauses()),
 			Leader: slices.Contains(status.GetRoles(), "leader"),
+			Spare:  machine.GetSpare(),
 		}
 		if !status.GetRegistered() {
 			card.ByHand = "A runner"

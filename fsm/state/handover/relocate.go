@@ -173,6 +173,7 @@ func (w World) writers(group []*copiespb.Volume) []Machine {
 			trueFirst(w.fitsStore(a, group...), w.fitsStore(b, group...)),
 			cmp.Compare(memory[a.Name].shortfall(load), memory[b.Name].shortfall(load)),
 			trueFirst(a.Name == ChosenWriter(group), b.Name == ChosenWriter(group)),
+			trueFirst(!a.Spare, !b.Spare),
 			cmp.Compare(a.Writes, b.Writes),
 		)
 	})

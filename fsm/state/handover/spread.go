@@ -32,8 +32,13 @@ func ChosenWriter(group []*copiespb.Volume) (chosen string) {
 	return chosen
 }
 
-// Spread returns the moves that bring groups back to the machines that users have chosen, and then even out how many
-// volumes of running apps each machine writes to. Each move pauses apps. So no group moves twice, and the move that
+// spareWrites is what the spare machine counts as writing to besides its volumes, which is more than any other does.
+const spareWrites = 1 << 20
+
+// Spread returns the moves that bring groups back to the machines that users have chosen, take them off the spare, and
+// even out how many volumes of running apps each other machine writes to.
+//
+// Each move pauses apps. So no group moves twice, and the move that
 // evens out the most comes first. Spread does not change its arguments.
 func Spread(workspaces []Workspace, memory map[string]Space) []Step {
 	s := &spreading{writes: map[string]int{}, memory: map[string]Space{}}
@@ -41,6 +46,8 @@ func Spread(workspaces []Workspace, memory map[string]Space) []Step {
 	for _, workspace := range workspaces {
 		s.add(workspace)
 	}
+	s.writes[s.spare] += spareWrites
+
 	for _, c := range slices.Clone(s.candidates) {
 		if c.isChosen && s.fits(c, c.targets[0]) {
 			s.move(c, c.targets[0])
@@ -59,6 +66,7 @@ func Spread(workspaces []Workspace, memory map[string]Space) []Step {
 type spreading struct {
 	writes     map[string]int
 	memory     map[string]Space
+	spare      string
 	candidates []*candidate
 	steps      []Step
 }
@@ -74,6 +82,12 @@ type candidate struct {
 // add counts the volumes of a workspace, and notes where its groups could go.
 func (s *spreading) add(workspace Workspace) {
 	w := workspace.World
+	for _, m := range w.Machines {
+		if m.Spare {
+			s.spare = m.Name
+		}
+	}
+
 	for _, v := range workspace.Volumes {
 		if !w.isNeeded(v) {
 			continue

@@ -47,6 +47,13 @@ func TestSpread(t *testing.T) {
 	}{
 		{name: "after reboots", writers: "a a a c c c c", want: "3.0>b 0.0>b"},
 		{name: "even enough", writers: "a a b c"},
+		{name: "off the spare", writers: "a b c", want: "2.0>a",
+			first: func(w *handover.Workspace) { w.World.Machines[2].Spare = true }},
+		{name: "not onto the spare", writers: "a a b b",
+			first: func(w *handover.Workspace) { w.World.Machines[2].Spare = true }},
+		{name: "on the spare for lack of memory", writers: "a b c",
+			first:  func(w *handover.Workspace) { w.World.Machines[2].Spare = true },
+			memory: map[string]handover.Space{"a": {Size: 1000, Free: 100}, "b": {Size: 1000, Free: 100}}},
 		{name: "a group is not split", writers: "aaa"},
 		{name: "one pause instead of two", writers: "a a aa cc", want: "2.0>b"},
 		{name: "memory for one", writers: "a a a c c c c", want: "3.0>b",

@@ -68,6 +68,7 @@ type Machine struct {
 	Lost     bool // it has been down for long enough for a takeover
 	Emptied  bool // its drain asks all containers to leave
 	Working  bool // it can take work: it is not drained, and its runner is attached
+	Spare    bool // it leads the swarm, and so should write to no volume
 	Holds    int  // how many volumes it keeps
 	Writes   int  // how many volumes it writes to
 	Store    Space

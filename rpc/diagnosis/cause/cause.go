@@ -84,6 +84,11 @@ func downFirst(a, b *deploymentpb.Consequence) int {
 
 // isOff reports whether a machine that has been in use gives no sign of life.
 func isOff(c *inventory.Cluster, m *inventory.Machine) bool {
+	// The leader knows that long before the last connection has ended.
+	if m.Row.GetLost() && !m.Impaired() && !m.ServerResponds() {
+		return true
+	}
+
 	isBeingSetUp := m.Server == nil && m.Runner == nil && m.Row.GetFacts() == nil
 	return !m.Connected() && !isBeingSetUp && !stillReports(m, c.Now) && !runsSomething(c, m.Name)
 }
@@ -177,9 +182,7 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 
 // wasShortOfMemory reports whether a machine as a whole has recently run out of memory, or nearly so.
 func wasShortOfMemory(m *machinepb.Machine, now time.Time) bool {
-	available := m.GetFacts().GetMemoryAvailableBytes()
-	wasNearlyFull := available > 0 && available < m.GetFacts().GetMemoryBytes()/20
-	if wasNearlyFull && now.Sub(m.GetReportedAt().AsTime()) < stallTime {
+	if m.GetFacts().LacksMemory() && now.Sub(m.GetReportedAt().AsTime()) < stallTime {
 		return true
 	}
 	isShortage := func(i *machinepb.Incident) bool {

@@ -206,3 +206,22 @@ func TestACauseClaimsAllOfItsSymptomsAndNoOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCauseOfAMachineThatStalls(t *testing.T) {
+	full := &machinepb.Facts{MemoryBytes: 1000, MemoryAvailableBytes: 90}
+	for want, change := range map[string]func(*machinepb.Machine){
+		"Machine a has been off": func(m *machinepb.Machine) { m.Lost = true },
+		"was short of memory":    func(m *machinepb.Machine) { m.Lost, m.Facts = true, full },
+		"has run out of memory": func(m *machinepb.Machine) {
+			m.Facts, m.Impairment = full, &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_DOCKER_HANGS}
+		},
+	} {
+		c := cluster(1, "a", "b", "c")
+		c.Apps = []inventory.App{{Ref: ref("web"), Instances: []inventory.Instance{{Machine: "a"}}}} // Its row lags.
+		c.Machines[0].Row.ReportedAt = timestamppb.New(c.Now.Add(-time.Minute))
+		change(c.Machines[0].Row)
+		if got := describe(Find(c)); !strings.Contains(got, want) {
+			t.Errorf("the cause is %q, want %q", got, want)
+		}
+	}
+}

@@ -31,6 +31,20 @@ func faultOf(name string, impairment *machinepb.Impairment) fault {
 	case machinepb.Impairment_CAUSE_MESH:
 		return fault{title: ends + " cannot reach each other through the mesh",
 			remedy: `Check that their firewalls allow the mesh's UDP port, which "waypoint machine settings" shows.`}
+	case machinepb.Impairment_CAUSE_CONNECTIONS:
+		return fault{ends + " cannot open new connections to each other",
+			"Check the firewalls, and whether the table of tracked connections is full.",
+			"sysctl net.netfilter.nf_conntrack_count net.netfilter.nf_conntrack_max"}
+	case machinepb.Impairment_CAUSE_PROCESSES:
+		return fault{"Machine " + name + " can start no more processes", "End the program that has taken them all.",
+			"systemd-cgtop --iterations=1 -t"}
+	case machinepb.Impairment_CAUSE_MEMORY:
+		return fault{"Machine " + name + " has run out of memory", "End the program that has taken it.",
+			"systemd-cgtop --iterations=1 -m"}
+	case machinepb.Impairment_CAUSE_EGRESS:
+		return fault{"The containers on " + name + " reach nothing outside",
+			"Check its firewall, and restart Docker, which then sets up its rules and the forwarding again.",
+			"sudo systemctl restart docker"}
 	case machinepb.Impairment_CAUSE_SERVICE:
 		return fault{"The machine service does not answer on " + name, "Find out why, and restart it.",
 			"sudo systemctl status waypoint-machine"}
@@ -62,8 +76,20 @@ func nameEnds(name string, peers []string) string {
 	return fmt.Sprintf("Machine %s and its peers %s", name, strings.Join(peers, ", "))
 }
 
+// isSlowness reports whether a lack of memory can be behind a cause. Such a machine may be too slow to report that itself.
+func isSlowness(cause machinepb.Impairment_Cause) bool {
+	return slices.Contains([]machinepb.Impairment_Cause{
+		machinepb.Impairment_CAUSE_SERVICE, machinepb.Impairment_CAUSE_DOCKER_HANGS, machinepb.Impairment_CAUSE_SWARM,
+	}, cause)
+}
+
 func describeImpairment(m *inventory.Machine) *deploymentpb.Cause {
-	f := faultOf(m.Name, m.Row.GetImpairment())
+	impairment := m.Row.GetImpairment()
+	if m.Row.GetFacts().LacksMemory() && isSlowness(impairment.GetCause()) {
+		impairment = &machinepb.Impairment{Cause: machinepb.Impairment_CAUSE_MEMORY}
+	}
+
+	f := faultOf(m.Name, impairment)
 	var action string
 	switch {
 	case m.Row.GetDrain().IsAutomatic():

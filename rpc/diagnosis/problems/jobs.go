@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"waypoint/api/apppb"
 	"waypoint/api/jobpb"
@@ -84,7 +85,13 @@ func (s *scan) isMadeGood(job *jobpb.Job) bool {
 	if m == nil || m.Row.GetDrain() != nil || m.SwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_NONE {
 		return false
 	}
-	return m.Row.GetRecoveredAt().AsTime().After(job.GetCreatedAt().AsTime())
+
+	// A machine's engine finds the swarm some time after the machine has returned.
+	recovered := m.Row.GetRecoveredAt().AsTime()
+	if job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_SWARM {
+		recovered = recovered.Add(time.Minute)
+	}
+	return recovered.After(job.GetCreatedAt().AsTime())
 }
 
 // OfFailedJob describes a failed job. The problem raises no alert by lasting, because targets hear of every failed

@@ -62,6 +62,9 @@ func roles(m *inventory.Machine) (all []string) {
 	case runnerpb.SwarmRole_SWARM_ROLE_WORKER:
 		all = append(all, "worker")
 	}
+	if m.Row.GetSpare() {
+		all = append(all, "spare")
+	}
 	return all
 }
 

@@ -106,6 +106,14 @@ type Machine struct {
 	Ready    bool // the machine takes tasks
 }
 
+// PutLast makes a machine the last one to get a member. The name may be empty.
+func (p *Pool) PutLast(host string) {
+	at := slices.IndexFunc(p.Machines, func(m Machine) bool { return strings.EqualFold(m.Host, host) })
+	if at >= 0 {
+		p.Machines = slices.Concat(p.Machines[:at], p.Machines[at+1:], p.Machines[at:at+1])
+	}
+}
+
 // FindPool returns the machines on which the engine can start containers.
 func FindPool(ctx context.Context) (*Pool, error) {
 	e, err := engine.Connect(ctx)
@@ -133,7 +141,8 @@ func FindPool(ctx context.Context) (*Pool, error) {
 	})
 	pool := &Pool{Swarm: id}
 	for _, n := range nodes {
-		ready := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
+		ready := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive &&
+			n.Spec.Labels[engine.LabelLost] == ""
 		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: ready}
 		if n.ID == settings.Swarm.NodeID {
 			pool.Machines = slices.Insert(pool.Machines, 0, m)

@@ -22,6 +22,7 @@ import (
 type service struct {
 	*engine.Service
 	copies plugin.Copies
+	spare  plugin.Spare // may be nil
 }
 
 func (s service) String() string { return "service " + s.Spec.Name }
@@ -34,7 +35,7 @@ func findService(ctx context.Context, e *engine.Engine, d *plugin.Deployment, da
 		return nil, err
 	}
 	if len(found) > 0 {
-		return service{found[0], d.Copies}, nil
+		return service{found[0], d.Copies, d.Spare}, nil
 	}
 	id, err := e.SwarmID(ctx)
 	if err != nil {
@@ -137,7 +138,7 @@ func createService(
 		return service{}, errs.New(errs.Invalid, "create service %s: %w", options.Spec.Name, err)
 	}
 	made := &engine.Service{Engine: e, Service: swarm.Service{ID: created.ID, Spec: options.Spec}}
-	return service{made, req.Known.Copies}, nil
+	return service{made, req.Known.Copies, req.Spare}, nil
 }
 
 // run gives the service as many instances as its label says. It first stops the app's versions that cannot run at the
@@ -172,7 +173,7 @@ func (s service) run(
 				return err
 			}
 		}
-		return s.Resize(ctx, replicas)
+		return s.grow(ctx, replicas)
 	})
 	if err != nil {
 		return replaced, err
@@ -183,6 +184,15 @@ func (s service) run(
 			replicas, writer)
 	}
 	return replaced, nil
+}
+
+// grow starts the instances. An only one avoids the spare machine, unless its data says where it must run.
+func (s service) grow(ctx context.Context, replicas int) error {
+	isFree := s.PinnedNode() == "" && len(s.Copies()) == 0
+	if replicas == 1 && s.Replicas() == 0 && isFree && s.spare != nil {
+		return engine.StartAvoiding(ctx, s.Service, s.spare(ctx))
+	}
+	return s.Resize(ctx, replicas)
 }
 
 func (s service) start(ctx context.Context, output io.Writer, beforeStop plugin.BeforeStop) error {

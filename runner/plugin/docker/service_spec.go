@@ -36,8 +36,9 @@ func newServiceSpec(
 	}
 	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
 	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
-	if len(placement.Constraints) == 0 { // Any other service may have no place but a machine that is impaired.
-		placement.Constraints = []string{engine.NotOnLostNodes}
+	// Any other service may have no place but a machine that is impaired. That one may lack the rules for offline apps.
+	if len(placement.Constraints) == 0 || req.App.Offline {
+		placement.Constraints = append(placement.Constraints, engine.NotOnLostNodes)
 	}
 	if len(body.spec().LinkedFiles(req)) > 0 {
 		task.Mounts = append(task.Mounts, engine.FilesMount())
@@ -45,6 +46,9 @@ func newServiceSpec(
 	labels := maps.Clone(l.labels)
 	labels[engine.LabelReplicas] = strconv.Itoa(*body.Replicas)
 	restartDelay := engine.RestartDelay
+	if req.Entrypoint.Binary != nil && l.restartVariables(req, body) != nil {
+		restartDelay = engine.FailoverDelay
+	}
 	if fencing := fencingOf(labels, body, task.Mounts); fencing != "" {
 		task.Labels = maps.Clone(task.Labels)
 		task.Labels[fenced.Label] = fencing
