@@ -23,6 +23,9 @@ const (
 // The timeout doubles after each failure, because a busy machine may need more time.
 const firstDialTimeout = 2 * time.Second
 
+// dialCheckInterval is how often a connection that takes long is checked for a lost machine.
+const dialCheckInterval = 500 * time.Millisecond
+
 // maxDials is how many connections to an instance are made at a time. Each costs a TLS handshake, and if all
 // requests of a burst began a handshake, none would be done in time. The requests that wait take the first
 // connection that becomes free.
@@ -78,24 +81,26 @@ func (b *backend) backingOff() bool { return time.Now().Before(time.Unix(0, b.re
 
 // dialContext returns a context for the next connection. The context ends when no connection at all to the
 // instance has succeeded for the dial timeout. An instance that accepts other connections is only busy.
-func (b *backend) dialContext(ctx context.Context) (context.Context, context.CancelFunc) {
+// The context ends sooner if isLost says so, since the timeout has grown by the time that a replacement runs.
+func (b *backend) dialContext(ctx context.Context, isLost func() bool) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	b.mu.Lock()
 	timeout := firstDialTimeout << b.failures
 	b.mu.Unlock()
+	began := time.Now()
 	var check func()
 	check = func() {
 		if ctx.Err() != nil {
 			return
 		}
-		sinceReached := time.Since(time.Unix(0, b.reachedAt.Load()))
-		if left := timeout - sinceReached; left > 0 {
-			time.AfterFunc(left, check)
+		sinceReached := min(time.Since(began), time.Since(time.Unix(0, b.reachedAt.Load())))
+		if left := timeout - sinceReached; left > 0 && !isLost() {
+			time.AfterFunc(min(left, dialCheckInterval), check)
 			return
 		}
 		cancel(context.DeadlineExceeded)
 	}
-	time.AfterFunc(timeout, check)
+	time.AfterFunc(dialCheckInterval, check)
 	return ctx, func() { cancel(nil) }
 }
 

@@ -78,7 +78,9 @@ func (d *dialer) dial(ctx context.Context, b *backend, needless <-chan struct{})
 	if b.backingOff() {
 		return nil, &dialError{errBackingOff} // Another dial has failed while this one waited.
 	}
-	dialCtx, cancel := b.dialContext(ctx)
+	dialCtx, cancel := b.dialContext(ctx, func() bool {
+		return d.cfg.Store.Read().MachineStatus(b.instance.Load().GetMachine()).Lost
+	})
 	defer cancel()
 	var conn net.Conn
 	// http.Transport calls dial in a goroutine of its own, where a panic would end the node.

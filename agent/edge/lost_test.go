@@ -2,6 +2,7 @@ package edge
 
 import (
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,5 +32,25 @@ func TestRequestsDoNotWaitForLostMachines(t *testing.T) {
 			t.Errorf("%d requests have waited for %d tries", delayed, len(c.tries))
 		}
 		<-time.After(time.Minute) // for the last try to end
+	})
+}
+
+func TestARequestStopsWaitingForAMachineOnceThatIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isLost atomic.Bool
+		b := &backend{failures: 2}
+		began := time.Now()
+		ctx, cancel := b.dialContext(t.Context(), isLost.Load)
+		defer cancel()
+
+		<-time.After(3 * time.Second)
+		if ctx.Err() != nil {
+			t.Fatal("the third try to connect has ended within 3 s, want 8 s for it")
+		}
+		isLost.Store(true)
+		<-ctx.Done()
+		if took := time.Since(began); took > 3*time.Second+dialCheckInterval {
+			t.Errorf("the try has ended after %s, want at most %s after the loss", took, dialCheckInterval)
+		}
 	})
 }

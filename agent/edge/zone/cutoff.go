@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-
-	"waypoint/protocol"
 )
 
 // A node without a leader cannot tell whether it is cut off from the others, or the last one alive. So it answers only
@@ -20,7 +18,7 @@ const (
 	headStart = 500 * time.Millisecond
 	// repeatWindow is how long a question counts as asked. It ends before the answer of another server has expired, which
 	// makes the resolver ask anew.
-	repeatWindow = protocol.AddressTTL - time.Second
+	repeatWindow = addressLife - time.Second
 )
 
 // questions remembers who has asked what. Its size is fixed, since anybody can forge endless questions: those with the

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-
-	"waypoint/protocol"
 )
 
 func TestANodeThatIsCutOffAnswersOnlyARepeatedQuestion(t *testing.T) {
@@ -30,6 +28,6 @@ func TestANodeThatIsCutOffAnswersOnlyARepeatedQuestion(t *testing.T) {
 	now = now.Add(headStart)
 	want("its repetition from a neighbor", &net.UDPAddr{IP: net.ParseIP("198.51.100.2")}, "wEb.apps.test.", true)
 	want("a question over TCP", &net.TCPAddr{IP: net.ParseIP("203.0.113.1")}, "web.apps.test.", true)
-	now = now.Add(protocol.AddressTTL)
+	now = now.Add(addressLife)
 	want("the question after another server's answer has expired", resolver, "web.apps.test.", false)
 }

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-
-	"waypoint/protocol"
 )
 
 // How long resolvers may keep answers, in seconds.
+// addressLife is how long resolvers may keep an app's addresses. Visitors are sent to a lost machine for that long
+// after the cluster has noticed the loss. It must not exceed protocol.AddressTTL, for which a drain waits.
+const addressLife = 5 * time.Second
+
 const (
-	addressTTL   = uint32(protocol.AddressTTL / time.Second)
+	addressTTL   = uint32(addressLife / time.Second)
 	negativeTTL  = 5   // It is short, so that a new app's name works soon.
 	challengeTTL = 1   // It is short, because the next order has other answers.
 	serverTTL    = 300 // It applies to NS records, their addresses, SOA and CAA.

@@ -104,7 +104,7 @@ func (f *fixture) want(t *testing.T, text, want string) {
 }
 
 const (
-	allThree = "NOERROR, 10 192.0.2.1, 10 192.0.2.2, 10 192.0.2.3"
+	allThree = "NOERROR, 5 192.0.2.1, 5 192.0.2.2, 5 192.0.2.3"
 	noData   = "NOERROR, denied for 5"
 	noName   = "NXDOMAIN, denied for 5"
 )
@@ -116,7 +116,7 @@ func TestAnswers(t *testing.T) {
 		"WeB.aPPs.TEST A":               allThree,
 		"web--v2.apps.test A":           allThree,
 		"apps.test A":                   allThree,
-		"web.apps.test AAAA":            "NOERROR, 10 2001:db8::3",
+		"web.apps.test AAAA":            "NOERROR, 5 2001:db8::3",
 		"web.apps.test HTTPS":           noData,
 		"web.apps.test CAA":             noData,
 		"web.apps.test ANY":             `NOERROR, 5 "RFC8482" ""`,
@@ -154,7 +154,7 @@ func TestNamesLeadToServersThatLive(t *testing.T) {
 	one, two, three := server(1), server(2), server(3)
 	two.DrainedAt, three.UrlDownAt = timestamppb.Now(), timestamppb.Now()
 	put(f, two, three)
-	f.want(t, "web.apps.test A", "NOERROR, 10 192.0.2.1")
+	f.want(t, "web.apps.test A", "NOERROR, 5 192.0.2.1")
 	f.want(t, "n3.ns.apps.test A", "NOERROR, 300 192.0.2.3")
 	one.UrlDownAt = timestamppb.Now()
 	put(f, one)
@@ -163,7 +163,7 @@ func TestNamesLeadToServersThatLive(t *testing.T) {
 	two = server(2)
 	two.UrlAddr = ""
 	put(f, two, server(3))
-	f.want(t, "web.apps.test A", "NOERROR, 10 192.0.2.3")
+	f.want(t, "web.apps.test A", "NOERROR, 5 192.0.2.3")
 }
 
 func TestWithoutAMajorityAServerAddsItselfAndDeniesNoName(t *testing.T) {
@@ -172,7 +172,7 @@ func TestWithoutAMajorityAServerAddsItselfAndDeniesNoName(t *testing.T) {
 	one.UrlDownAt, three.UrlDownAt = timestamppb.Now(), timestamppb.Now()
 	put(f, one, three)
 	f.freshness = Stale
-	f.want(t, "web.apps.test A", "NOERROR, 10 192.0.2.1, 10 192.0.2.2")
+	f.want(t, "web.apps.test A", "NOERROR, 5 192.0.2.1, 5 192.0.2.2")
 	f.want(t, "web.apps.test AAAA", noData)
 	f.want(t, "new.apps.test A", "SERVFAIL")
 	f.freshness = Starting
