@@ -367,12 +367,12 @@ bench-image: prepare-hosts
 bench-push: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestCostOfAPush$$' ./test/hosts -bars
 
-# It takes an hour. VICTIMS is data, raft, swarm or all, and RUN selects faults, as in RUN=Docker.
+# It takes two hours. VICTIMS is volume, other, spare or all, and RUN selects faults, as in RUN=Docker.
 .PHONY: bench-faults
 bench-faults: export FAULTS_SEED := $(SEED)
 bench-faults: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=6h -tags=hosts -run="^TestPartialFaults$$/$${RUN:-}" ./test/hosts \
-		-bars -victims="$${VICTIMS:-}"
+		-bars -backups -victims="$${VICTIMS:-}"
 
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts

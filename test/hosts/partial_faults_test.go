@@ -12,8 +12,8 @@ import (
 	"waypoint/test/must"
 )
 
-// containerdHangs is the one fault during which "up" does not end: the swarm keeps the node, whose old instance never stops.
-const containerdHangs = "containerd hangs"
+// isOff is the cause for a machine that is off or frozen.
+const isOff = `Machine VICTIM (has been|is) off`
 
 // partialFault is a way in which a machine fails.
 type partialFault struct {
@@ -29,6 +29,7 @@ type partialFault struct {
 type breakage struct {
 	*Lab
 	victim, peer, third *Machine
+	began               time.Time // A fault that takes time to build up moves this to when it bites.
 }
 
 func partialFaults() []partialFault {
@@ -37,8 +38,8 @@ func partialFaults() []partialFault {
 	const noService = `machine service does not answer on VICTIM`
 	const noServer = `[Ss]erver VICTIM`
 	return []partialFault{
-		{"power off", `Machine VICTIM (has been|is) off`, powerOff},
-		{"frozen", `Machine VICTIM (has been|is) off`, freezeFor(45 * time.Second)},
+		{"power off", isOff, powerOff},
+		{"frozen", isOff, freezeFor(45 * time.Second)},
 		{"cut off from both peers", alone, cutOff},
 		{"one link cut", unreached, dropOnBridge(toPeer, fromPeer)},
 		{"one link cut one way", unreached, dropOnBridge(toPeer)},
@@ -55,10 +56,18 @@ func partialFaults() []partialFault {
 		{"service hangs", noService, hang("waypoint-machine")},
 		{"service cannot start", noService, keepFromStarting("waypoint-machine")},
 		{"Docker hangs", `Docker (hangs )?on VICTIM`, hang("docker")},
-		{containerdHangs, `Docker (hangs )?on VICTIM`, hang("containerd")},
+		{"containerd hangs", `Docker (hangs )?on VICTIM`, hang("containerd")},
 		{"Docker cannot start", `Docker does not run on VICTIM`, keepFromStarting("docker")},
 		{"disk stalls", `disk of VICTIM finishes no writes`, stallDisk},
 		{"disk read-only", `disk of VICTIM is read-only`, abortDisk},
+		{"process table full", `Machine VICTIM can start no more processes`, runAway(takeProcesses)},
+		{"memory exhausted", `Machine VICTIM (has run out|was short) of memory`, exhaustMemory},
+		{"new connections vanish", `VICTIM .*cannot open new connections`, refuseConnections},
+		{"forwarding off", `containers on VICTIM reach nothing outside`, stopForwarding},
+		{"disk full", `disk of server VICTIM is nearly full`, fillDisk},
+		{"half of the packets lost", `VICTIM .*cannot`, dropOnBridge(
+			"ip saddr $victim ip daddr $others "+heavyLoss, "ip saddr $others ip daddr $victim "+heavyLoss)},
+		{"firewall flushed", "", flushFirewall},
 		{"5 in 100 packets lost", "", dropOnBridge("ip saddr $victim "+someLoss, "ip daddr $victim "+someLoss)},
 		{"pause of 2 s", "", freezeFor(2 * time.Second)},
 		{"all cores busy", "", func(b *breakage) func() { return keepBusy("while :; do :; done", 3, b.Machines...) }},
@@ -70,6 +79,7 @@ const (
 	toPeer    = "ip saddr $victim ip daddr $peer"
 	fromPeer  = "ip saddr $peer ip daddr $victim"
 	someLoss  = "numgen random mod 100 < 5"
+	heavyLoss = "numgen random mod 100 < 50"
 	writeALot = "while :; do dd if=/dev/zero of=/var/lib/docker/busy bs=1M count=256 conv=fsync; done"
 )
 
@@ -172,6 +182,64 @@ func stallDisk(b *breakage) (end func()) {
 func abortDisk(b *breakage) (end func()) {
 	b.victim.Run("mount -o remount,abort /var/lib/docker")
 	return func() { powerOff(b)() }
+}
+
+// These programs in Perl take all that is left of a resource, also what becomes free later.
+const (
+	takeProcesses = `for (1 .. 50000) { $child = fork; defined $child or select(undef, undef, undef, 0.005), next;
+		$child or exec qw(sleep 240) } sleep 240`
+	takeMemory = `for (1 .. 4000) { open F, "/proc/meminfo"; ($left) = join("", <F>) =~ /MemAvailable: *(\d+)/;
+		push @all, "x" x ($left > 400000 ? 1e8 : 3e6) if $left > 25000; select(undef, undef, undef, $left > 400000 ? 0.3 : 0.06) }`
+)
+
+// runAway runs a program outside of containers. The commands of the lab are outside of the cap on processes.
+func runAway(program string) func(*breakage) func() {
+	return func(b *breakage) func() {
+		b.victim.Run(`systemd-run --quiet --collect --unit=runaway -p RuntimeMaxSec=240 -p TasksMax=infinity ` +
+			`-p OOMScoreAdjust=-1000 -p KillSignal=SIGKILL perl -e '` + program + `'`)
+		return func() { b.victim.Run("systemctl stop runaway") }
+	}
+}
+
+func exhaustMemory(b *breakage) (end func()) {
+	end = runAway(takeMemory)(b)
+	b.victim.Run(`timeout 90 sh -c 'until grep -Eq "^MemAvailable: +[0-2]?[0-9]{1,5} kB" /proc/meminfo; do sleep 0.2; done'`)
+	b.began = time.Now()
+	return end
+}
+
+// refuseConnections does what a full table of tracked connections does. That table belongs to the real machine.
+func refuseConnections(b *breakage) (end func()) {
+	b.victim.Run(`nft add table inet full; for hook in prerouting output; do
+		nft "add chain inet full $hook { type filter hook $hook priority -190; }; add rule inet full $hook ct state new drop"
+	done`)
+	return func() { b.victim.Run("nft delete table inet full") }
+}
+
+func stopForwarding(b *breakage) (end func()) {
+	b.victim.Run("echo 0 >/proc/sys/net/ipv4/ip_forward")
+	return func() { b.victim.Run("echo 1 >/proc/sys/net/ipv4/ip_forward") }
+}
+
+func fillDisk(b *breakage) (end func()) {
+	b.victim.Run(`for size in 1G 64M 1M 4K; do
+		while fallocate --length=$size "/var/lib/filler-$size-$((n += 1))" 2>/dev/null; do :; done
+	done; true`)
+	return func() { b.victim.Run("rm /var/lib/filler-*") }
+}
+
+// flushFirewall does what a restart of nftables.service does. The machine must mend that by itself.
+func flushFirewall(b *breakage) (end func()) {
+	const listRules = `iptables-save | { grep -- '^-A' || true; } | sort`
+	before := b.victim.Run(listRules)
+	b.victim.Run("nft flush ruleset")
+	b.Until(10*time.Second, func() error {
+		if after := b.victim.Run(listRules); after != before {
+			return fmt.Errorf("the rules are:\n%s\nwant:\n%s", after, before)
+		}
+		return nil
+	})
+	return func() {}
 }
 
 // keepBusy runs copies of a script on machines.

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,19 +21,24 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
+	"waypoint/internal/clock"
 	"waypoint/test/harness"
 	"waypoint/test/must"
+	"waypoint/test/s3"
 	"waypoint/test/trials"
 )
 
 var (
-	victims = flag.String("victims", "", `for TestPartialFaults: "data", "raft", "swarm" or "all"; by default, each fault draws one`)
+	victims = flag.String("victims", "", `for TestPartialFaults: "volume", "other", "spare" or "all"; by default, each fault draws one`)
+	backups = flag.Bool("backups", false, "for TestPartialFaults: make and test a backup during each fault")
 	byHand  = flag.Bool("by-hand", false, "for TestPartialFaults: turn automatic drains off, and drain the victim with -force")
 )
 
 const (
-	// outageBar is how long after a fault all addresses in DNS must confirm writes again.
-	outageBar = 20 * time.Second
+	// These are how long after a fault all addresses in DNS must confirm writes again. The first is for a machine that
+	// is off or frozen.
+	lossBar   = 10 * time.Second
+	outageBar = 15 * time.Second
 	// calmTime is how long no request may have failed for an outage to count as over.
 	calmTime = 7 * time.Second
 	// shortestFault leaves a harmless fault the time to do harm, and longestFault ends one whose outage does not end.
@@ -42,27 +49,26 @@ const (
 // faultTrial is one fault, and what it has done.
 type faultTrial struct {
 	partialFault
-	kind string // of the victim
+	kind      string // of the victim
+	leadsRaft bool
 
 	roles      string
 	outages    []time.Duration // by site
 	failed     int
 	lost       error
 	deployment string
+	backup     string
 	problem    string
 	recovery   time.Duration
 }
 
 // TestPartialFaults injects each fault into the same cluster, which has a site on a volume, one with a database, and one
-// without data. The victim writes the volume, and runs the only instance of the last site. The seed in FAULTS_SEED decides
-// whether it also has the database's primary, leads Raft, or leads the swarm.
+// without data. The work stays where the cluster has put it. The seed in FAULTS_SEED decides whether the victim is the
+// volume's writer, the spare or the other machine, and whether it leads Raft.
 func TestPartialFaults(t *testing.T) {
 	seed := trials.Seed(t)
 	t.Logf("to repeat this run: make bench-faults SEED=%d", seed)
-	l := Start(t, Ready)
-	l.Init()
-	l.Waypoint("machine", "settings", fmt.Sprint("-automatic-drains=", !*byHand))
-	sites := deployThreeSites(l)
+	l, sites := startForFaults(t)
 
 	var finished []*faultTrial
 	defer func() { t.Log("\n" + formatTrials(finished)) }()
@@ -81,6 +87,42 @@ func TestPartialFaults(t *testing.T) {
 	}
 }
 
+// startForFaults caps the machines, so that one of them can run out of processes or memory.
+func startForFaults(t *testing.T) (*Lab, []*site) {
+	l := StartCapped(t, Ready, Caps{Memory: "3G", Tasks: 1500, Disk: "10G"})
+	l.Init()
+	l.Waypoint("machine", "settings", fmt.Sprint("-automatic-drains=", !*byHand))
+	if *backups {
+		setUpBucket(l, s3.Serve(t, l.Listen()), filepath.Join(l.dir, "waypoint.recovery"))
+	}
+
+	awaitSpare(l)
+	sites := deployThreeSites(l)
+	if *backups {
+		awaitJournals(l, sites[0]) // A first backup that a fault interrupts is repeated only after a minute.
+	}
+	return l, sites
+}
+
+// awaitSpare waits until the spare leads the swarm, and returns its name.
+func awaitSpare(l *Lab) (spare string) {
+	l.Until(recovery, func() error {
+		machines, err := machinesNow(l)
+		for _, status := range machines {
+			if m := status.GetMachine(); m.GetSpare() && m.GetLeadsSwarm() {
+				spare = m.GetName()
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New("no spare leads the swarm"))
+	})
+
+	if leader := swarmLeader(l); leader != spare {
+		l.t.Errorf("the swarm's leader is %s, want the spare %s", leader, spare)
+	}
+	return spare
+}
+
 func deployThreeSites(l *Lab) []*site {
 	l.Deploy()
 	must.NoError(l.t, deployStateless(l))
@@ -94,47 +136,44 @@ func deployThreeSites(l *Lab) []*site {
 
 func planTrials(seed uint64) (planned []*faultTrial) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	all := []string{"data", "raft", "swarm"}
+	all := []string{"volume", "other", "spare"}
 	for _, f := range partialFaults() {
 		kinds := []string{cmp.Or(*victims, all[random.IntN(len(all))])}
 		if *victims == "all" {
 			kinds = all
 		}
 		for _, kind := range kinds {
-			planned = append(planned, &faultTrial{partialFault: f, kind: kind})
+			planned = append(planned, &faultTrial{partialFault: f, kind: kind, leadsRaft: random.IntN(len(all)) == 0})
 		}
 	}
 	return planned
 }
 
-// aim chooses the victim, and moves the sites there.
+// aim chooses the victim, and the leader of Raft.
 func (r *faultTrial) aim(l *Lab) *breakage {
-	primary, ofSwarm := l.machineWith("db", "primary"), swarmLeader(l)
-	victim := primary
-	if r.kind == "swarm" {
-		victim = ofSwarm
-	}
+	all := []string{"a", "b", "c"}
+	spare, writer := awaitSpare(l), awaitVolumes(l, "notes", isWhole).GetWriter()
+	victim := map[string]string{"volume": writer, "other": without(all, []string{spare, writer})[0], "spare": spare}[r.kind]
 
 	// The worst link to lose is the one between the two leaders. Otherwise, Raft's leader sees both ends.
-	others := without([]string{"a", "b", "c"}, []string{victim})
-	if (others[1] == ofSwarm) == (r.kind == "raft") {
+	others := without(all, []string{victim})
+	if (others[1] == spare) == r.leadsRaft {
 		slices.Reverse(others)
 	}
 	ofRaft := others[1]
-	if r.kind == "raft" {
+	if r.leadsRaft {
 		ofRaft = victim
 	}
 	l.Waypoint("operator", "raft", "transfer-leader", ofRaft)
-	moveTo(l, "notes", victim)
-	moveStatelessApp(l, "stateless", "stateless", victim)
 
-	roles := []string{"volume"}
-	for _, role := range [][2]string{{primary, "database"}, {ofRaft, "Raft"}, {ofSwarm, "swarm"}} {
-		if role[0] == victim {
-			roles = append(roles, role[1])
-		}
+	machines, err := machinesNow(l)
+	must.NoError(l.t, err)
+	holders := map[string][]string{
+		"volume": {writer}, "primary": {l.machineWith("db", "primary")}, "stateless": machinesWith(machines, "stateless", ""),
+		"Raft": {ofRaft}, "swarm": {spare},
 	}
-	r.roles = strings.Join(roles, ", ")
+	maps.DeleteFunc(holders, func(_ string, names []string) bool { return !slices.Contains(names, victim) })
+	r.roles = strings.Join(slices.Sorted(maps.Keys(holders)), ", ")
 	return &breakage{Lab: l, victim: l.Machine(victim), peer: l.Machine(others[0]), third: l.Machine(others[1])}
 }
 
@@ -145,14 +184,17 @@ func (r *faultTrial) run(l *Lab, sites []*site) {
 	defer stop()
 	awaitWrites(l, sites...)
 
-	began := time.Now()
-	l.t.Logf("%s: the victim is %s (%s), and its peer %s", began.Format("15:04:05.000"), b.victim.Name, r.roles, b.peer.Name)
+	b.began = time.Now()
+	l.t.Logf("%s: the victim is %s (%s), and its peer %s", b.began.Format("15:04:05.000"), b.victim.Name, r.roles, b.peer.Name)
 	func() {
 		defer r.inject(b)()
-		r.watchFault(b, visitors, began)
-		r.countVisits(l, visitors, sites, began)
+		r.watchFault(b, visitors, b.began)
+		r.countVisits(l, visitors, sites, b.began)
 		r.deploy(l)
-		r.awaitProblem(b, began)
+		r.awaitProblem(b, b.began)
+		if *backups {
+			r.backUp(l, sites[0])
+		}
 	}()
 
 	mended := time.Now()
@@ -194,8 +236,8 @@ func (r *faultTrial) countVisits(l *Lab, visitors *crowd, sites []*site, began t
 		v := visitors.visits[s.project]
 		end := v.lastBadAt
 		for sent := range v.pending {
-			if late := sent.Add(tolerable); late.After(end) && time.Now().After(late) {
-				end = late
+			if time.Since(*sent) > tolerable {
+				end = clock.Later(end, sent.Add(crowdPace))
 			}
 		}
 
@@ -206,11 +248,6 @@ func (r *faultTrial) countVisits(l *Lab, visitors *crowd, sites []*site, began t
 }
 
 func (r *faultTrial) deploy(l *Lab) {
-	if r.name == containerdHangs {
-		r.deployment = "not tried"
-		return
-	}
-
 	began := time.Now()
 	if err := deployStateless(l); err != nil {
 		r.deployment = "failed"
@@ -218,6 +255,20 @@ func (r *faultTrial) deploy(l *Lab) {
 		return
 	}
 	r.deployment = fmt.Sprintf("%.0f s", time.Since(began).Seconds())
+}
+
+// backUp waits for the journal of a site, backs the site up, and restores it as the weekly test does.
+func (r *faultTrial) backUp(l *Lab, s *site) {
+	began := time.Now()
+	awaitJournals(l, s)
+	for _, command := range []string{"now", "test"} {
+		if _, err := Output(l.Laptop("timeout", "120", "waypoint", "backup", command, "-project="+s.project)); err != nil {
+			r.backup = "failed"
+			l.t.Errorf("a backup during the fault: %v", err)
+			return
+		}
+	}
+	r.backup = fmt.Sprintf("%.0f s", time.Since(began).Seconds())
 }
 
 // awaitProblem notes the first problem of the status. It waits for the right one, because a fault that harms no visitor
@@ -266,6 +317,7 @@ func awaitAllWell(l *Lab) {
 	l.awaitMembers("db", "3 of 3 members")
 	awaitVolumes(l, "notes", isWhole)
 	awaitShares(l)
+	awaitSpare(l)
 
 	l.Until(recovery, func() error {
 		var status deploymentpb.StatusResponse
@@ -286,15 +338,20 @@ func (r *faultTrial) check(l *Lab) {
 	if r.lost != nil {
 		l.t.Error(r.lost)
 	}
-	if outage := slices.Max(r.outages); outage > longestFault-2*calmTime || (outage > outageBar && *bars) {
-		l.t.Errorf("the outage has lasted %s, want at most %s", outage, outageBar)
+
+	bar := outageBar
+	if r.cause == isOff {
+		bar = lossBar
+	}
+	if outage := slices.Max(r.outages); outage > longestFault-2*calmTime || (outage > bar && *bars) {
+		l.t.Errorf("the outage has lasted %s, want at most %s", outage, bar)
 	}
 }
 
 func formatTrials(all []*faultTrial) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "fault\tthe victim has\toutage: volume\tdatabase\tno data\tfailed\tlost\tdeployment\tall well after\tthe status begins with")
+	fmt.Fprintln(table, "fault\tthe victim has\toutage: volume\tdatabase\tno data\tfailed\tlost\tdeployment\tbackup\tall well after\tthe status begins with")
 	for _, r := range all {
 		lost := "0"
 		if r.lost != nil {
@@ -305,7 +362,7 @@ func formatTrials(all []*faultTrial) string {
 		for _, outage := range r.outages {
 			fmt.Fprintf(table, "%.0f s\t", outage.Seconds())
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%.0f s\t%.90s\n", r.failed, lost, r.deployment, r.recovery.Seconds(), r.problem)
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%.0f s\t%.90s\n", r.failed, lost, r.deployment, r.backup, r.recovery.Seconds(), r.problem)
 	}
 	_ = table.Flush() // A builder does not fail.
 	return text.String()

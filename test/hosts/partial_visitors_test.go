@@ -5,6 +5,7 @@ package hosts
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -90,14 +91,18 @@ func (c *crowd) visit(l *Lab, s *site, addr string) {
 	defer c.mu.Unlock()
 	delete(v.pending, &sent)
 	took := time.Since(sent)
-	what := "slow at " + addr
+	what := fmt.Sprintf("an answer after %.1f s at %s", took.Seconds(), addr)
 	if err != nil {
 		v.failed++
 		what = addr + ": " + err.Error()
 	}
 
-	// A request that hangs until its timeout says nothing about the ones after it.
-	badAt := sent.Add(min(took, tolerable))
+	// A request that hangs until its timeout says nothing about the ones after it. One that was held shows that the site
+	// was away for at least as long as is tolerable.
+	badAt := sent.Add(min(took, crowdPace))
+	if err == nil {
+		badAt = sent.Add(tolerable)
+	}
 	if (err != nil || took > tolerable) && badAt.After(v.lastBadAt) {
 		v.lastBadAt, v.lastBad = badAt, what
 	}

@@ -226,7 +226,8 @@ func wantSpreadWriters(l *Lab) {
 		writes[v.GetWriter()]++
 	}
 	l.t.Logf("the machines write to %v volumes", writes)
-	fewest := min(writes["a"], writes["b"], writes["c"])
+	others := without([]string{"a", "b", "c"}, []string{awaitSpare(l)})
+	fewest := min(writes[others[0]], writes[others[1]])
 	for _, v := range volumes {
 		if v.GetChosenWriter() == "" && writes[v.GetWriter()] > fewest+1 {
 			l.t.Errorf("the volume of %s has stayed on %s", v.GetProject(), v.GetWriter())
