@@ -28,13 +28,16 @@ func TestTheTroubleOfAVolumeWithCopiesIsTold(t *testing.T) {
 		w.addTarget("good")
 		w.hears(soon)
 		lose("a", "b")
-		w.says(w.hears(soon, "Volume data of shop has no primary machine")[0], "b does not answer", "volume list -project=shop")
+		events := w.hears(soon,
+			"Machine a has been off for 4 minutes", "Machine b has been off for 4 minutes", "Volume data of shop has no primary machine")
+		w.says(events[2], "b does not answer", "volume list -project=shop")
 		lose("a")
 		for _, name := range []string{"c", "b"} {
 			rpctest.Hold(w.Fixture, id, name, &copiespb.Holding{Generation: 2, Round: &copiespb.Round{Generation: 1}})
 		}
 		rpctest.Hold(w.Fixture, id, "b", &copiespb.Holding{Generation: 2, Writing: true})
-		w.hears(55*time.Second, "Volume data of shop was taken over by b", "Volume data of shop has a primary machine again")
+		w.hears(55*time.Second,
+			"Volume data of shop was taken over by b", "Machine b is back", "Volume data of shop has a primary machine again")
 	})
 }
 
