@@ -34,6 +34,8 @@ func inNamespace(path string, fn func() error) error {
 		return err
 	}
 	defer other.Close()
+
+	// A namespace belongs to a thread, so no other goroutine may run on this one meanwhile.
 	runtime.LockOSThread()
 	if err := unix.Setns(int(other.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
@@ -42,7 +44,9 @@ func inNamespace(path string, fn func() error) error {
 		}
 		return fmt.Errorf("enter the network namespace, which the unit must allow with RestrictNamespaces=net: %w", err)
 	}
+
 	failure := fn()
+
 	if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("leave the network namespace: %w", err)
 	}

@@ -38,8 +38,8 @@ const spareWrites = 1 << 20
 // Spread returns the moves that bring groups back to the machines that users have chosen, take them off the spare, and
 // even out how many volumes of running apps each other machine writes to.
 //
-// Each move pauses apps. So no group moves twice, and the move that
-// evens out the most comes first. Spread does not change its arguments.
+// Each move pauses apps. So no group moves twice, and the move that evens out the most comes first.
+// Spread does not change its arguments.
 func Spread(workspaces []Workspace, memory map[string]Space) []Step {
 	s := &spreading{writes: map[string]int{}, memory: map[string]Space{}}
 	maps.Copy(s.memory, memory)
