@@ -2222,10 +2222,12 @@ type Registration struct {
 	// last_backup: who makes the backup of waypoint.job.Spec.last_backup; unset: there is none
 	LastBackup *jobpb.Target `protobuf:"bytes,1260,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
 	// records_consent: false: some server has a release before 0.8, and drops waypoint.job.Spec.accept
-	RecordsConsent     bool                  `protobuf:"varint,1200,opt,name=records_consent,json=recordsConsent,proto3" json:"records_consent,omitempty"`
-	SavesImages        bool                  `protobuf:"varint,1000,opt,name=saves_images,json=savesImages,proto3" json:"saves_images,omitempty"`                     // the job saves the images of new versions in the cluster's bucket
-	KeptImages         []string              `protobuf:"bytes,721,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`                          // of the apps in the workspace's kept checkpoints
-	Offline            bool                  `protobuf:"varint,650,opt,name=offline,proto3" json:"offline,omitempty"`                                                 // the job's containers must reach nothing outside of their workspace
+	RecordsConsent bool     `protobuf:"varint,1200,opt,name=records_consent,json=recordsConsent,proto3" json:"records_consent,omitempty"`
+	SavesImages    bool     `protobuf:"varint,1000,opt,name=saves_images,json=savesImages,proto3" json:"saves_images,omitempty"` // the job saves the images of new versions in the cluster's bucket
+	KeptImages     []string `protobuf:"bytes,721,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`      // of the apps in the workspace's kept checkpoints
+	Offline        bool     `protobuf:"varint,650,opt,name=offline,proto3" json:"offline,omitempty"`                             // the job's containers must reach nothing outside of their workspace
+	// leaky_hosts: for an offline job, the machines that lack the firewall rules for that, and must run none of its containers
+	LeakyHosts         []string              `protobuf:"bytes,1360,rep,name=leaky_hosts,json=leakyHosts,proto3" json:"leaky_hosts,omitempty"`
 	OnlyMarkedValues   bool                  `protobuf:"varint,561,opt,name=only_marked_values,json=onlyMarkedValues,proto3" json:"only_marked_values,omitempty"`     // see waypoint.deployment.Deployment; also for the project's variables
 	Preview            *previewpb.Preview    `protobuf:"bytes,300,opt,name=preview,proto3" json:"preview,omitempty"`                                                  // unset: the job's workspace is no preview
 	ConfiguresPreviews bool                  `protobuf:"varint,440,opt,name=configures_previews,json=configuresPreviews,proto3" json:"configures_previews,omitempty"` // the job's project file is the one whose "preview" block counts
@@ -2436,6 +2438,13 @@ func (x *Registration) GetOffline() bool {
 		return x.Offline
 	}
 	return false
+}
+
+func (x *Registration) GetLeakyHosts() []string {
+	if x != nil {
+		return x.LeakyHosts
+	}
+	return nil
 }
 
 func (x *Registration) GetOnlyMarkedValues() bool {
@@ -3075,7 +3084,7 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"addedFiles\x1aC\n" +
 	"\x15ProjectVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\f\n" +
 	"\fRegistration\x12\x12\n" +
 	"\x04apps\x18\x01 \x03(\tR\x04apps\x125\n" +
 	"\avolumes\x18\x02 \x03(\v2\x1b.waypoint.deployment.VolumeR\avolumes\x12'\n" +
@@ -3105,7 +3114,10 @@ const file_api_runnerpb_runner_proto_rawDesc = "" +
 	"\fsaves_images\x18\xe8\a \x01(\bR\vsavesImages\x12 \n" +
 	"\vkept_images\x18\xd1\x05 \x03(\tR\n" +
 	"keptImages\x12\x19\n" +
-	"\aoffline\x18\x8a\x05 \x01(\bR\aoffline\x12-\n" +
+	"\aoffline\x18\x8a\x05 \x01(\bR\aoffline\x12&\n" +
+	"\vleaky_hosts\x18\xd0\n" +
+	" \x03(\tB\x04\x88\xe1\x18\x02R\n" +
+	"leakyHosts\x12-\n" +
 	"\x12only_marked_values\x18\xb1\x04 \x01(\bR\x10onlyMarkedValues\x124\n" +
 	"\apreview\x18\xac\x02 \x01(\v2\x19.waypoint.preview.PreviewR\apreview\x120\n" +
 	"\x13configures_previews\x18\xb8\x03 \x01(\bR\x12configuresPreviews\x127\n" +

@@ -57,7 +57,7 @@ func (tx *Tx) OfflineObstacle() string {
 func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 	machines := tx.Machines()
 	late := slices.IndexFunc(machines, func(m *machinepb.Machine) bool {
-		return !m.GetFacts().GetKeepsOffline() && !tx.startsNothing(m)
+		return !m.GetFacts().GetKeepsOffline() && (!tx.isLeftOut(m) || m.GetName() == runner.GetHost())
 	})
 	switch {
 	case late >= 0:
@@ -68,11 +68,26 @@ func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 	return tx.OfflineObstacle()
 }
 
-// startsNothing reports whether offline containers need not wait for a machine's rules, because the swarm gives it none
-// of them. So restore tests go on while it has failed.
-func (tx *Tx) startsNothing(m *machinepb.Machine) bool {
+// isLeftOut reports whether offline containers do not wait for a machine's rules, so that restore tests go on while it has
+// failed. LeakyHosts keeps them off it.
+func (tx *Tx) isLeftOut(m *machinepb.Machine) bool {
 	status := StatusOf(m)
 	return tx.Meta().NodeVersion >= 10 && (status.Lost || status.DrainedForFault)
+}
+
+// LeakyHosts returns the machines on which the containers of a workspace would not be offline, although they must. A
+// machine's Docker can take containers before, or without, its service.
+func (tx *Tx) LeakyHosts(project, workspace string) (hosts []string) {
+	if !tx.Bucket().Trial() && !needsFirewall(tx.Fork(project, workspace)) {
+		return nil
+	}
+
+	for _, m := range tx.Machines() {
+		if !m.GetFacts().GetKeepsOffline() {
+			hosts = append(hosts, m.GetName())
+		}
+	}
+	return hosts
 }
 
 // AwaitsOfflineRules reports whether a runner must leave a job in the queue for now. If the rules will never come,
@@ -140,7 +155,7 @@ func PlanOfflineFork(tx *Tx, project string, workspaces []string, runner *runner
 // firewallIsDown names a machine for whose firewall an offline fork would have to wait, or returns "".
 func (tx *Tx) firewallIsDown() string {
 	for _, m := range tx.Machines() {
-		if !StatusOf(m).Reachable && !tx.startsNothing(m) {
+		if !StatusOf(m).Reachable && !tx.isLeftOut(m) {
 			return "machine " + m.GetName() + " is down, and cannot get the firewall rules for that"
 		}
 	}

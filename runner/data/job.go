@@ -29,6 +29,7 @@ func Databases(j Job) *databases.Job {
 		Workspace:      j.Spec.GetWorkspace(),
 		Forbidden:      j.Registration.GetForbidden(),
 		Offline:        j.Registration.GetOffline(),
+		LeakyHosts:     j.Registration.GetLeakyHosts(),
 		Hide:           j.Log.Hide,
 		Host:           j.Host,
 		Servers:        j.Servers,

@@ -148,7 +148,7 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 
 // create returns a new database without a spec. It is not recorded yet.
 func (j *Job) create(ctx context.Context, name string, engine database.Engine) (*target, error) {
-	pool, err := containers.FindPool(ctx)
+	pool, err := containers.FindPool(ctx, j.LeakyHosts...)
 	if err == nil && pool.Swarm != "" {
 		// The first member becomes the primary.
 		pool.PutLast(swarm.Spare(runnerpb.NewRunnerServiceClient(j.Conn))(ctx))

@@ -29,6 +29,7 @@ type Job struct {
 	Hide               func(secrets ...string) // keeps secrets out of Output and out of errors
 	Forbidden          []string                // as in plugin.App
 	Offline            bool                    // as in plugin.App
+	LeakyHosts         []string                // as in plugin.App
 	PreviewLimits      *plugin.Limits          // as in plugin.App
 	Programs           containers.Programs
 	Output             io.Writer
@@ -170,7 +171,7 @@ func (j *Job) newTarget(ctx context.Context, status *databasepb.Status, secrets 
 		earlierImage:  spec.GetBaseImage(),
 	}
 	t.hideSecrets()
-	t.pool, err = containers.FindPool(ctx)
+	t.pool, err = containers.FindPool(ctx, j.LeakyHosts...)
 	return t, err
 }
 

@@ -117,6 +117,7 @@ func (j *Job) AppOf(ref *apppb.Ref) plugin.App {
 		Forbidden: j.Registration.GetForbidden(),
 		Offline:   j.Registration.GetOffline(),
 
+		LeakyHosts:       j.Registration.GetLeakyHosts(),
 		InternalNetworks: j.Registration.GetFork().GetInternalNetworks(),
 	}
 }

@@ -88,6 +88,8 @@ type App struct {
 	KeptImages []string
 	// Offline says that the instances must reach nothing outside of their workspace, except for the servers.
 	Offline bool
+	// LeakyHosts are the machines whose firewalls would not keep the instances offline, so none may run there.
+	LeakyHosts []string
 	// InternalNetworks says that no firewall keeps the offline instances in, so their networks must lead nowhere.
 	InternalNetworks bool
 	// CheckPath is like that of Preview. It is nil unless the job has a project file, and lacks the runner's user.

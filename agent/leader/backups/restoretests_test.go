@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,6 +125,14 @@ func TestARestoreTestDoesNotWaitForALostMachine(t *testing.T) {
 		job := s.stepAfter(time.Hour)
 		if tx := s.Store.Read(); !job.GetSpec().TestsRestore() || tx.AwaitsOfflineRules(tx.Runner("a0.4.0"), job.GetSpec()) {
 			s.Errorf("the job is %v, want a restore test that waits for no firewall", job)
+		}
+
+		// The swarm may still give that machine a container, as soon as its Docker is back.
+		if got := s.Store.Read().LeakyHosts("shop", job.GetSpec().GetWorkspace()); !slices.Equal(got, []string{"z"}) {
+			s.Errorf("the test avoids the machines %q, want z", got)
+		}
+		if got := s.Store.Read().LeakyHosts("shop", "default"); got != nil {
+			s.Errorf("production avoids the machines %q, want none", got)
 		}
 	})
 }

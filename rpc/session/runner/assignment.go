@@ -41,6 +41,7 @@ func (r *Registry) assignment(tx *state.Tx, job *jobpb.Job) (*runnerpb.Assign, e
 		assign.Registration.WithheldConfig = withheldConfig(view, spec.GetProject(), spec.GetWorkspace())
 	}
 	assign.Registration.Offline = tx.IsOffline(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
+	assign.Registration.LeakyHosts = tx.LeakyHosts(job.GetSpec().GetProject(), job.GetSpec().GetWorkspace())
 	if spec := job.GetSpec(); spec.ChangesVersion() || spec.ReadsProjectFile() || spec.GetFork() != nil { // A destroy leaves no images behind.
 		assign.Registration.KeptImages = state.KeptImages(tx, spec.GetProject(), spec.GetWorkspace())
 	}

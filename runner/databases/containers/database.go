@@ -114,8 +114,8 @@ func (p *Pool) PutLast(host string) {
 	}
 }
 
-// FindPool returns the machines on which the engine can start containers.
-func FindPool(ctx context.Context) (*Pool, error) {
+// FindPool returns the machines on which the engine can start containers. Those with excluded names are not ready.
+func FindPool(ctx context.Context, excluded ...string) (*Pool, error) {
 	e, err := engine.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -141,8 +141,9 @@ func FindPool(ctx context.Context) (*Pool, error) {
 	})
 	pool := &Pool{Swarm: id}
 	for _, n := range nodes {
+		isExcluded := slices.Contains(excluded, strings.ToLower(n.Description.Hostname))
 		ready := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive &&
-			n.Spec.Labels[engine.LabelLost] == ""
+			n.Spec.Labels[engine.LabelLost] == "" && !isExcluded
 		m := Machine{ID: n.ID, Host: n.Description.Hostname, Ready: ready}
 		if n.ID == settings.Swarm.NodeID {
 			pool.Machines = slices.Insert(pool.Machines, 0, m)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"waypoint/internal/confined"
+	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
 )
 
@@ -22,5 +23,15 @@ func TestOfflineAppHasNoWayPastTheFirewall(t *testing.T) {
 		if keepOffline(req, body) == nil {
 			t.Errorf("%+v may start", body)
 		}
+	}
+}
+
+func TestOfflineAppStaysOffAMachineWithoutTheRules(t *testing.T) {
+	body := &Body{Placement: []string{"disk == ssd"}}
+	got := constraintsFor(plugin.App{Offline: true, LeakyHosts: []string{"c"}}, body, nil)
+
+	want := []string{"node.labels.waypoint.label.disk==ssd", "node.hostname!=c", engine.NotOnLostNodes}
+	if !slices.Equal(got, want) {
+		t.Errorf("the constraints are %q, want %q", got, want)
 	}
 }

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"waypoint/internal/fenced"
+	"waypoint/internal/placement"
 	"waypoint/internal/rank"
 	"waypoint/runner/engine"
 	"waypoint/runner/plugin"
@@ -33,12 +35,6 @@ func newServiceSpec(
 	settings, err := e.Settings(ctx)
 	if err != nil {
 		return nil, err
-	}
-	placement := &swarm.Placement{Constraints: engine.Constraints(body.plan.Node, task.Mounts)}
-	placement.Constraints = append(placement.Constraints, engine.PlacementConstraints(body.Placement)...)
-	// Any other service may have no place but a machine that is impaired. That one may lack the rules for offline apps.
-	if len(placement.Constraints) == 0 || req.App.Offline {
-		placement.Constraints = append(placement.Constraints, engine.NotOnLostNodes)
 	}
 	if len(body.spec().LinkedFiles(req)) > 0 {
 		task.Mounts = append(task.Mounts, engine.FilesMount())
@@ -69,7 +65,7 @@ func newServiceSpec(
 			RestartPolicy: &swarm.RestartPolicy{
 				Condition: l.restartCondition(), Delay: &restartDelay, MaxAttempts: l.maxAttempts(),
 			},
-			Placement: placement,
+			Placement: &swarm.Placement{Constraints: constraintsFor(req.App, body, task.Mounts)},
 		},
 	}
 	if logs := engine.LogLimits(settings); logs.Type != "" {
@@ -147,4 +143,19 @@ func (l *launch) maxAttempts() *uint64 {
 		return nil
 	}
 	return new(uint64(l.maxRestarts))
+}
+
+// constraintsFor returns the placement constraints of a new service.
+func constraintsFor(app plugin.App, body *Body, mounts []mount.Mount) []string {
+	rules := slices.Clone(body.Placement)
+	for _, host := range app.LeakyHosts {
+		rules = append(rules, placement.Rule{Key: placement.KeyName, Value: host, Negated: true}.String())
+	}
+	constraints := append(engine.Constraints(body.plan.Node, mounts), engine.PlacementConstraints(rules)...)
+
+	// Any other service may have no place but a machine that is impaired. That one may lack the rules for offline apps.
+	if len(constraints) == 0 || app.Offline {
+		constraints = append(constraints, engine.NotOnLostNodes)
+	}
+	return constraints
 }
