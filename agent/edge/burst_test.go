@@ -1,10 +1,14 @@
 package edge
 
 import (
+	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"waypoint/internal/wait"
 )
 
 // TestBurstsAreAnswered sends 1,000 requests at once. If each began to make a connection of its own, most would take
@@ -26,5 +30,45 @@ func TestBurstsAreAnswered(t *testing.T) {
 	}
 	if n := c.givenUp.Load(); n != 0 {
 		t.Errorf("%d connections were given up", n)
+	}
+}
+
+// TestHeldRequestsLeaveNoIdleConnections is for apps with a worker for each connection. Each idle connection would keep
+// a worker from the requests that wait in the app's backlog.
+func TestHeldRequestsLeaveNoIdleConnections(t *testing.T) {
+	const held = 20
+	c := newCluster(t, nil)
+	c.deploy("d1", nil)
+	c.release("d1")
+	answers := make(chan string, held)
+	for range held {
+		go func() { _, body := c.do(http.MethodPost, "http://web.localhost/", "note"); answers <- body }()
+	}
+	wait.For(t, limit, "the requests to wait", func() bool { return c.app().waiting.Load() == held })
+
+	// The app answers only when each request has a connection of its own.
+	var arrived sync.WaitGroup
+	arrived.Add(held)
+	c.start("i1", "d1", func(w http.ResponseWriter, _ *http.Request) {
+		arrived.Done()
+		arrived.Wait()
+		_, _ = io.WriteString(w, "saved") // The client reports a failure.
+	})
+	for range held {
+		if got := <-answers; got != "saved" {
+			t.Errorf("the answer is %q, want saved", got)
+		}
+	}
+
+	c.edge.mu.RLock()
+	defer c.edge.mu.RUnlock()
+	if len(c.edge.backends) != 1 {
+		t.Fatalf("the edge has %d backends, want 1", len(c.edge.backends))
+	}
+	for _, b := range c.edge.backends {
+		if conn, _ := b.conns.take(); conn != nil {
+			conn.Close()
+			t.Error("a connection of the held requests is idle, want all closed")
+		}
 	}
 }

@@ -29,6 +29,7 @@ type exchange struct {
 	backend  *backend // the backend that has the request, or nil
 	isStream bool     // the backend counts the request among its streams
 	using    string   // the ID of the deployment that the request keeps awake, or ""
+	wasHeld  bool     // the request has waited for an instance, or for a volume
 	answer   answer
 	failure  string // why no app has answered
 	sending  sending
@@ -190,6 +191,7 @@ func (x *exchange) wait(ctx context.Context, r *route, limit time.Duration) erro
 	case isLate:
 		return notReady(x.host)
 	}
+	x.wasHeld = true
 	timeout := min(x.deadline.Sub(now), limit)
 	changed := r.changed.WaitTimeout(ctx, timeout)
 	if !changed && ctx.Err() != nil {

@@ -28,6 +28,10 @@ type trip struct {
 	body   io.Reader   // the body of the answer
 	last   bool        // no further request may use the connection
 	over   atomic.Bool // end has been called
+
+	// wasHeld is true for a request of the burst that follows an outage. An app with one worker for each connection, as
+	// PHP under Apache, would keep the rest of the burst waiting while its few workers serve idle connections.
+	wasHeld bool
 }
 
 // sendHTTP1 sends a request to the chosen backend once, and returns its answer.
@@ -45,6 +49,8 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 		conn:   conn,
 		pool:   &x.backend.conns,
 		detach: context.AfterFunc(out.Context(), func() { conn.Close() }),
+
+		wasHeld: x.wasHeld,
 	}
 	conn.left = maxAnswerHeader
 	if body == nil {
@@ -164,9 +170,12 @@ func (t *trip) end(answered bool) {
 	t.upload.proceed(false)
 	stillOpen := t.detach()
 	reusable := stillOpen && answered && !t.last && !t.conn.ended
-	if reusable && t.upload.complete() {
-		t.pool.put(t.conn)
-	} else {
+	switch {
+	case !reusable || !t.upload.complete():
 		t.conn.Close()
+	case t.wasHeld:
+		t.pool.passOn(t.conn)
+	default:
+		t.pool.put(t.conn)
 	}
 }

@@ -92,11 +92,29 @@ func (p *pool) put(c *appConn) {
 	}
 }
 
+// passOn is put for a connection that must not stay idle.
+func (p *pool) passOn(c *appConn) {
+	c.idleSince = time.Now()
+	p.mu.Lock()
+	isTaken := p.giveLocked(c)
+	p.mu.Unlock()
+
+	if !isTaken {
+		c.Close()
+	}
+}
+
+// giveLocked gives a connection to the oldest waiter. It returns false if there is none.
+func (p *pool) giveLocked(c *appConn) bool {
+	first := p.waiting.Front()
+	return first != nil && p.finishLocked(first.Value.(*waiter), c, nil)
+}
+
 func (p *pool) keep(c *appConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if first := p.waiting.Front(); first != nil {
-		return p.finishLocked(first.Value.(*waiter), c, nil)
+	if p.giveLocked(c) {
+		return true
 	}
 	if p.closed || len(p.idle) >= maxIdleConns {
 		return false
