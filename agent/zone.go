@@ -151,11 +151,18 @@ func (a *Agent) serveZone(ctx context.Context) error {
 		}
 		return zone.Stale
 	}
+
+	// A server whose disk stalls still hears its leader, but not that it has left the zone. It would send visitors to
+	// itself until its disk counts as failed, and for the life of its answers beyond that.
+	isCutOff := func() bool {
+		return a.cluster.Membership.Health.IsCutOff() || a.cluster.Consensus.Replica.Disk.Stalls()
+	}
+
 	server := zone.New(zone.Config{
 		Store:     a.node.Store,
 		Self:      a.cluster.Self,
 		Freshness: freshness,
-		IsCutOff:  a.cluster.Membership.Health.IsCutOff,
+		IsCutOff:  isCutOff,
 		Logger:    a.logger.Named("zone"),
 	})
 	return server.Run(ctx, a.urls.dns)

@@ -38,6 +38,7 @@ type Replica struct {
 	Raft      *asynclog.Raft
 	Transport *raftnet.Transport
 	Stores    *raftstore.Stores
+	Disk      *raftstore.Guard
 	Stats     *Stats
 	Fatal     *Fatal
 	Heartbeat time.Duration // how long followers wait for the leader before an election
@@ -65,10 +66,10 @@ func openReplica(cfg *Config) (_ *Replica, err error) {
 		}
 	}()
 	r.Fatal = newFatal(func(err error) { r.onFatal(cfg, err) })
-	guard := raftstore.NewGuard(cfg.Tuning.Disk, r.Fatal.Report)
+	r.Disk = raftstore.NewGuard(cfg.Tuning.Disk, r.Fatal.Report)
 	r.Stores, err = raftstore.Open(cfg.Dir, raftstore.Options{
 		Kind:   cfg.LogStore,
-		Guard:  guard,
+		Guard:  r.Disk,
 		Logger: logger("raft"),
 		Verify: func(snapshot io.Reader) error {
 			return state.VerifySnapshot(&pacedReader{snapshot, newPacer(r.stopping)})

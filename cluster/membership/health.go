@@ -70,6 +70,11 @@ func (h *Health) trouble() string {
 		return "it reaches no leader"
 	}
 
+	// The leader would call it behind only after many more seconds, in which its runners get no jobs.
+	if h.cfg.Consensus.Replica.Disk.Stalls() {
+		return "its disk stalls"
+	}
+
 	self := h.cfg.Self.GetId()
 	view := h.view()
 	if view.GetServers()[self].GetBehind() {

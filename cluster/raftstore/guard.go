@@ -3,6 +3,7 @@ package raftstore
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,6 +14,8 @@ import (
 type Guard struct {
 	limit time.Duration
 	fatal func(error)
+
+	stalled atomic.Int32 // the writes that have waited for a step or more
 
 	mu     sync.Mutex
 	failed error
@@ -41,6 +44,9 @@ func (g *Guard) Do(what string, write func() error) error {
 	return g.err()
 }
 
+// Stalls reports whether a write has been waiting for a tenth of the limit.
+func (g *Guard) Stalls() bool { return g.stalled.Load() > 0 }
+
 // watchSteps is the number of steps in which a write's time is counted. While the
 // process is stopped, at most one of them elapses.
 const watchSteps = 10
@@ -49,12 +55,17 @@ const watchSteps = 10
 func (g *Guard) watch(what string) (done func()) {
 	var mu sync.Mutex
 	var timer *time.Timer
-	left := watchSteps
+	left, isStalled := watchSteps, false
 	mu.Lock()
 	defer mu.Unlock()
 	timer = time.AfterFunc(g.limit/watchSteps, func() {
 		mu.Lock()
 		defer mu.Unlock()
+		if left == watchSteps {
+			g.stalled.Add(1)
+			isStalled = true
+		}
+
 		left--
 		switch {
 		case left > 0:
@@ -66,6 +77,9 @@ func (g *Guard) watch(what string) (done func()) {
 	return func() {
 		mu.Lock()
 		defer mu.Unlock()
+		if isStalled {
+			g.stalled.Add(-1)
+		}
 		left = 0
 		timer.Stop()
 	}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"waypoint/test/must"
@@ -79,4 +80,23 @@ func TestHangingWriteIsFatalWhileItHangs(t *testing.T) {
 	if err == nil {
 		t.Error("a write that hung was reported as successful")
 	}
+}
+
+func TestASlowWriteStallsUntilItEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGuard(10*time.Second, func(err error) { t.Error(err) })
+		must.NoError(t, g.Do("write", func() error {
+			for _, want := range []bool{false, true, true} {
+				<-time.After(900 * time.Millisecond)
+				if g.Stalls() != want {
+					t.Errorf("at %s, Stalls is %t, want %t", time.Now().Format("05.0"), !want, want)
+				}
+			}
+			return nil
+		}))
+
+		if g.Stalls() {
+			t.Error("the disk stalls after the end of the write")
+		}
+	})
 }

@@ -29,7 +29,8 @@ type Config struct {
 	Store     *state.Store
 	Self      *clusterpb.Node  // as the node announces itself
 	Freshness func() Freshness // if nil, the state always counts as Current
-	// IsCutOff reports whether the node has had no leader for longer than an election takes. It may be nil.
+	// IsCutOff reports whether the node has had no leader for longer than an election takes, or cannot store what its
+	// leader sends. It may be nil.
 	IsCutOff func() bool
 	Logger   hclog.Logger
 }
