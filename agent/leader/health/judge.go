@@ -100,7 +100,9 @@ func Judge(w World) map[string]Condition {
 	found := w.findImpairments()
 	for _, m := range w.Machines {
 		condition := conditions[m.name()]
-		condition.Impairment, condition.IsEvident = applyHysteresis(m, found[m.name()], condition.Silent)
+		if !isAcquitted(m, found) {
+			condition.Impairment, condition.IsEvident = applyHysteresis(m, found[m.name()], condition.Silent)
+		}
 		if condition.Impairment.IsOfLink() {
 			condition.Impairment.Isolates = !w.mayStepDown(m)
 		}
@@ -349,7 +351,10 @@ func applyHysteresis(m Machine, found *machinepb.Impairment, isSilent bool) (_ *
 	// The swarm misses the machine in the wake of most other faults, and always while that is isolated.
 	const ofSwarm = machinepb.Impairment_CAUSE_SWARM
 	isAftermath := found.GetCause() == ofSwarm && old.GetCause() != ofSwarm
-	if found != nil && !isAftermath {
+
+	// Lost packets also look like a service that hangs, now and then.
+	isAmbiguous := found.GetCause() == machinepb.Impairment_CAUSE_SERVICE && old.IsOfLink()
+	if found != nil && !isAftermath && !isAmbiguous {
 		return found, true
 	}
 

@@ -345,6 +345,39 @@ func TestAnImpairmentEndsAfterACalmAndTheReturnToTheSwarm(t *testing.T) {
 }
 
 // TestEveryPatternOfLinks tries all patterns in each case, and draws the work of the machines and the swarm's leader.
+func TestALossyLinkDoesNotBecomeAHungService(t *testing.T) {
+	s := newScene(3)
+	s.cut(1, 2, brokenMisses)
+	s.work[2].Volumes = 1
+	s.drain(1, time.Second)
+
+	s.miss(0, 1, brokenMisses, linkpb.Contact_ANSWER_HANGS)
+	s.Machines[1].Observation = nil
+	for since, want := range map[time.Duration]string{time.Second: "b:CAUSE_LINK", holdTime: "b:CAUSE_SERVICE"} {
+		s.Machines[1].SinceLastFault = since
+		if got := s.summary(); !slices.Contains(got, want) {
+			t.Errorf("%s after the link's last fault, the conditions are %q, want %s", since, got, want)
+		}
+	}
+}
+
+func TestThePeerOfAMachineThatLosesPacketsIsSpared(t *testing.T) {
+	checkJudgments(t, []judgment{
+		{"its other link is only slow so far", func(s *scene) {
+			s.work[2].Volumes = 1
+			s.cut(1, 2, brokenMisses)
+			s.miss(0, 2, doubtfulMisses, linkpb.Contact_ANSWER_HANGS)
+		}, []string{"c:CAUSE_LINK"}},
+		{"its other link breaks after the peer's drain", func(s *scene) {
+			s.work[2].Volumes = 1
+			s.cut(1, 2, brokenMisses)
+			s.drain(1, time.Second)
+			s.Machines[1].SinceLastFault = 0
+			s.miss(2, 0, brokenMisses, linkpb.Contact_ANSWER_UNSPECIFIED)
+		}, []string{"c:CAUSE_LINK"}},
+	})
+}
+
 func TestEveryPatternOfLinks(t *testing.T) {
 	for _, count := range []int{3, 5} {
 		var links [][2]int

@@ -69,6 +69,8 @@ func causeOf(c *linkpb.Contact) machinepb.Impairment_Cause {
 // machines. It returns none if that takes more than limit machines, because the others are then no better.
 func chooseEnds(machines []Machine, limit int) (ends map[string]*machinepb.Impairment, hasFaults bool) {
 	left := findFaults(machines)
+	lateLinks := countLateLinks(machines)
+	compare := func(a, b Machine) int { return left.compare(a, b, lateLinks) }
 	ends = map[string]*machinepb.Impairment{}
 	for chosen := 0; ; chosen++ {
 		suspects := slices.DeleteFunc(slices.Clone(machines), func(m Machine) bool { return len(left[m.name()]) == 0 })
@@ -79,7 +81,7 @@ func chooseEnds(machines []Machine, limit int) (ends map[string]*machinepb.Impai
 			return nil, true
 		}
 
-		end := slices.MinFunc(suspects, left.compare).name()
+		end := slices.MinFunc(suspects, compare).name()
 		if impairment := impairmentFor(left[end]); impairment != nil {
 			ends[end] = impairment
 		}
@@ -90,14 +92,45 @@ func chooseEnds(machines []Machine, limit int) (ends map[string]*machinepb.Impai
 	}
 }
 
+// isAcquitted reports whether a machine was taken out for links whose other ends have turned out to have more faulty
+// ones. Its impairment then ends at once, because no second machine can be drained beside it.
+func isAcquitted(m Machine, found map[string]*machinepb.Impairment) bool {
+	old := m.Row.GetImpairment()
+	isNoWorse := func(peer string) bool {
+		return !found[peer].IsOfLink() || len(found[peer].GetPeers()) <= len(old.GetPeers())
+	}
+	return old.IsOfLink() && found[m.name()] == nil && len(old.GetPeers()) > 0 && !slices.ContainsFunc(old.GetPeers(), isNoWorse)
+}
+
+// countLateLinks returns for each machine with how many others its exchanges are late, for whatever reason.
+func countLateLinks(machines []Machine) map[string]int {
+	late := map[[2]string]bool{}
+	for _, m := range machines {
+		for _, c := range m.Observation.GetContacts() {
+			if c.GetMisses() >= doubtfulMisses && !c.GetStarting() {
+				late[[2]string{m.name(), c.GetMachine()}] = true
+				late[[2]string{c.GetMachine(), m.name()}] = true
+			}
+		}
+	}
+
+	counts := map[string]int{}
+	for ends := range late {
+		counts[ends[0]]++
+	}
+	return counts
+}
+
 // compare orders machines by how much better the cluster is off without them.
-func (all faults) compare(a, b Machine) int {
+func (all faults) compare(a, b Machine, lateLinks map[string]int) int {
 	isOut := func(m Machine) bool { return m.Evacuating || m.Row.GetImpairment() != nil }
 	workA, workB := a.Work(), b.Work()
 	return cmp.Or(
 		cmp.Compare(len(all[b.name()]), len(all[a.name()])),
 		falseFirst(!a.Evacuating, !b.Evacuating),
 		falseFirst(!isOut(a), !isOut(b)),
+		// Of the links of a machine that loses many packets, some break first, while the others only seem slow.
+		cmp.Compare(lateLinks[b.name()], lateLinks[a.name()]),
 		falseFirst(workA.IsBound, workB.IsBound),
 		// No site notices if that is the spare, even if the swarm must elect another leader.
 		falseFirst(!workA.isNone(), !workB.isNone()),
