@@ -84,19 +84,16 @@ func newShortageFinder(onLack func()) func() linkpb.Observation_Shortage {
 // connections to a former leader that is lost, for which the engine would wait some seconds before it starts anything.
 // An earlier abort would only make the engine lengthen the pauses between its tries.
 func (s *Service) followSwarmLeader(ctx context.Context) error {
-	var former netip.Addr
 	found := func(leader docker.Leader) {
 		s.observer.SetLeadsSwarm(leader.IsSelf)
-		if !leader.Addr.IsValid() || leader.Addr == former {
+		if !leader.Addr.IsValid() {
 			return
 		}
 
-		if former.IsValid() && s.observer.Misses(former) {
-			if err := s.reaper.AbortTo(managerConnections(), former); err != nil {
-				s.cfg.Logger.Debug("failed to abort the connections to the swarm's former leader", "error", err)
-			}
+		former := s.swarmLeader.Swap(&leader.Addr)
+		if former != nil && *former != leader.Addr && s.observer.Misses(*former) {
+			s.leaveManager(*former)
 		}
-		former = leader.Addr
 	}
 
 	for range pace.Attempts(ctx, time.Second) {
@@ -107,6 +104,33 @@ func (s *Service) followSwarmLeader(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// leaveManager aborts Docker's connections to a manager that is gone.
+func (s *Service) leaveManager(addr netip.Addr) {
+	if err := s.reaper.AbortTo(managerConnections(), addr); err != nil {
+		s.cfg.Logger.Debug("failed to abort the connections to a lost manager of the swarm", "error", err)
+	}
+}
+
+// managersToLeave returns the addresses of the machines that have just gone down, except for the swarm's leader. An
+// engine that was once a worker keeps its session with any manager, and gets no task while that one does not answer.
+func managersToLeave(before []standing, wish *machinepb.WatchResponse, leader *netip.Addr) (addrs []netip.Addr) {
+	for _, peer := range wish.GetPeers() {
+		wasUp := func(earlier standing) bool { return earlier.addr == peer.GetAddr() && !earlier.isDown }
+		if leader == nil || !peer.GetDown() || !slices.ContainsFunc(before, wasUp) {
+			continue
+		}
+
+		text := peer.GetAddr()
+		if wish.GetSettings().GetNetwork() == machinepb.Network_NETWORK_MESH {
+			text = peer.GetMeshAddr()
+		}
+		if addr, err := parseAddr(text); err == nil && addr != *leader {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 // Observation returns what the service sees of its machine and of the others. It waits for nothing.
@@ -129,6 +153,10 @@ func (s *Service) followPeers(ctx context.Context) error {
 		case wish := <-s.accepted:
 			s.observer.SetPeers(peersOf(wish))
 			s.observer.SetServers(otherServers(wish))
+			for _, addr := range managersToLeave(last, wish, s.swarmLeader.Load()) {
+				s.leaveManager(addr)
+			}
+
 			now := standingsOf(wish)
 			if hasNewBlock(last, now) {
 				s.reaper.Hurry()

@@ -24,6 +24,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -118,6 +119,8 @@ type Service struct {
 	tcpPorts      latest[[]uint16]
 	portErrors    latest[error]
 	checks        chan struct{} // unbuffered, so a value shows that keep has received it
+
+	swarmLeader atomic.Pointer[netip.Addr] // the last one that was known; nil if none was
 
 	keeper keeper
 }
