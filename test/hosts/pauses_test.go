@@ -20,11 +20,9 @@ var bars = flag.Bool("bars", false, "fail if a figure misses its bar, which need
 
 // These are the longest pauses of writes, beside the app's own stop and start.
 const (
-	deploymentBar = 3 * time.Second
-	moveBar       = 5 * time.Second
-	takeoverBar   = 8 * time.Second
-	// electionBar is for the loss of the swarm's leader. Nothing starts until the swarm has a new one.
-	electionBar = 14 * time.Second
+	deploymentBar = 2 * time.Second
+	moveBar       = 3 * time.Second
+	takeoverBar   = 7 * time.Second
 	// holdBar is for a whole site, during an atomic update or a restore.
 	holdBar = 15 * time.Second
 	// rehearsedHoldBar is for a rehearsed update of apps with checks.
@@ -66,24 +64,32 @@ func testPauses(l *Lab) {
 	subtest(l, "freeze", frozenWriterKeepsItsVolume)
 	subtest(l, "reboot", pauseOfReboot)
 	subtest(l, "takeover from a follower", func(l *Lab) {
-		pauseOfTakeover(l, without([]string{"a", "b", "c"}, []string{raftLeader(l), swarmLeader(l)})[0], takeoverBar)
+		pauseOfTakeover(l, without([]string{"a", "b", "c"}, []string{raftLeader(l), awaitSpare(l)})[0])
 	})
 	subtest(l, "takeover from the leader of Raft", func(l *Lab) {
-		if raftLeader(l) == swarmLeader(l) {
+		if raftLeader(l) == awaitSpare(l) {
 			l.Waypoint("operator", "raft", "transfer-leader")
 		}
-		pauseOfTakeover(l, raftLeader(l), takeoverBar)
+		pauseOfTakeover(l, raftLeader(l))
 	})
-	subtest(l, "takeover from the leader of the swarm", func(l *Lab) {
-		pauseOfTakeover(l, swarmLeader(l), electionBar)
-	})
+	subtest(l, "takeover from the former spare", func(l *Lab) { pauseOfTakeover(l, awaitSpare(l)) })
+
 	upIn(l, "stateless", map[string]string{"compose.yaml": statelessCompose})
 	subtest(l, "an app without volumes loses a follower", func(l *Lab) {
-		pauseWithoutVolumes(l, without([]string{"a", "b", "c"}, []string{raftLeader(l), swarmLeader(l)})[0], takeoverBar)
+		pauseWithoutVolumes(l, without([]string{"a", "b", "c"}, []string{raftLeader(l), awaitSpare(l)})[0])
 	})
-	subtest(l, "an app without volumes loses the leader of the swarm", func(l *Lab) {
-		pauseWithoutVolumes(l, swarmLeader(l), electionBar)
+	subtest(l, "an app without volumes loses the former spare", func(l *Lab) { pauseWithoutVolumes(l, awaitSpare(l)) })
+}
+
+// awaitOtherSpare waits until the swarm's leadership has left a machine that has got work.
+func awaitOtherSpare(l *Lab, busy string) {
+	l.Until(recovery, func() error {
+		if swarmLeader(l) == busy {
+			return fmt.Errorf("machine %s has work, and still leads the swarm", busy)
+		}
+		return nil
 	})
+	awaitSpare(l)
 }
 
 // deployTimed deploys the app on SQLite with a new layer of 50 MB.
@@ -117,18 +123,20 @@ func pauseOfReboot(l *Lab) {
 	wantPause(l, moveBar, func() { rebootWhenAllowed(l, l.Machine(writer)) })
 }
 
-func pauseOfTakeover(l *Lab, writer string, bar time.Duration) {
+func pauseOfTakeover(l *Lab, writer string) {
 	moveTo(l, "timed", writer)
-	wantPause(l, bar, func() { l.PowerOff(writer) })
+	awaitOtherSpare(l, writer)
+	wantPause(l, takeoverBar, func() { l.PowerOff(writer) })
 	l.PowerOn(writer)
 	l.awaitCluster("a", "b", "c")
 	awaitVolumes(l, "timed", isWhole)
 }
 
 // pauseWithoutVolumes cuts the power of the machine that has the only instance of an app.
-func pauseWithoutVolumes(l *Lab, machine string, bar time.Duration) {
+func pauseWithoutVolumes(l *Lab, machine string) {
 	awaitShares(l)
 	moveStatelessApp(l, "stateless", "stateless", machine)
+	awaitOtherSpare(l, machine)
 	other := without([]string{"a", "b", "c"}, []string{machine})[0]
 	awaitText(l, other, urlOf("stateless"), "here")
 	client := DialFunc(l.Dial).clientOf(Addr(other))
@@ -144,8 +152,8 @@ func pauseWithoutVolumes(l *Lab, machine string, bar time.Duration) {
 	})
 	pause := time.Since(cut)
 	l.t.Logf("the app has paused for %.2f s", pause.Seconds())
-	if pause > bar && *bars {
-		l.t.Errorf("the bar is %s", bar)
+	if pause > takeoverBar && *bars {
+		l.t.Errorf("the bar is %s", takeoverBar)
 	}
 	l.PowerOn(machine)
 	l.awaitCluster("a", "b", "c")
