@@ -39,7 +39,7 @@ func (tx *Tx) OfflineObstacle() string {
 		return `only machines that "waypoint machine init" has set up can keep apps offline`
 	}
 	for _, m := range tx.Machines() {
-		if !m.GetFacts().GetConfines() {
+		if !m.GetFacts().GetConfines() && !tx.isLeftOut(m) {
 			return lacksOfflineRules(m.GetName())
 		}
 	}
@@ -69,13 +69,13 @@ func (tx *Tx) OfflineStartObstacle(runner *runnerpb.Runner) string {
 }
 
 // isLeftOut reports whether offline containers do not wait for a machine's rules, so that restore tests go on while it has
-// failed. LeakyHosts keeps them off it.
+// failed, or is on probation after that. LeakyHosts keeps them off it.
 func (tx *Tx) isLeftOut(m *machinepb.Machine) bool {
 	status := StatusOf(m)
-	return tx.Meta().NodeVersion >= 10 && (status.Lost || status.DrainedForFault)
+	return tx.Meta().NodeVersion >= 10 && (status.Lost || status.DrainedForFault || m.GetDrain().IsAutomatic())
 }
 
-// LeakyHosts returns the machines on which the containers of a workspace would not be offline, although they must. A
+// LeakyHosts returns the machines on which the containers of a workspace might not be offline, although they must. A
 // machine's Docker can take containers before, or without, its service.
 func (tx *Tx) LeakyHosts(project, workspace string) (hosts []string) {
 	if !tx.Bucket().Trial() && !needsFirewall(tx.Fork(project, workspace)) {
@@ -83,7 +83,8 @@ func (tx *Tx) LeakyHosts(project, workspace string) (hosts []string) {
 	}
 
 	for _, m := range tx.Machines() {
-		if !m.GetFacts().GetKeepsOffline() {
+		// The last report of a machine that has failed may be older than its rules.
+		if !m.GetFacts().GetKeepsOffline() || tx.isLeftOut(m) {
 			hosts = append(hosts, m.GetName())
 		}
 	}

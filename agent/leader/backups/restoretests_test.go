@@ -117,7 +117,7 @@ func TestEachRestoreTestIsRecordedAndRemoved(t *testing.T) {
 func TestARestoreTestDoesNotWaitForALostMachine(t *testing.T) {
 	withManifest(t, func(s shop) {
 		s.Machine("z", "192.0.2.99")
-		s.Report("z", &machinepb.Facts{BootId: "boot1", Confines: true})
+		s.Report("z", &machinepb.Facts{BootId: "boot1"}) // It could not even start nft any more.
 		lost := map[string]*commandpb.MachineHealth_Condition{"z": {Silent: true, Lost: true}}
 		s.Lead(&commandpb.Command_MachineHealth{MachineHealth: &commandpb.MachineHealth{Conditions: lost}})
 		s.reports(func(*machinepb.Facts) {})
@@ -125,6 +125,11 @@ func TestARestoreTestDoesNotWaitForALostMachine(t *testing.T) {
 		job := s.stepAfter(time.Hour)
 		if tx := s.Store.Read(); !job.GetSpec().TestsRestore() || tx.AwaitsOfflineRules(tx.Runner("a0.4.0"), job.GetSpec()) {
 			s.Errorf("the job is %v, want a restore test that waits for no firewall", job)
+		}
+
+		s.start(job)
+		if tx := s.Store.Read(); tx.OfflineStartObstacle(tx.Runner("a0.4.0")) != "" {
+			s.Errorf("the test cannot start its apps: %s", tx.OfflineStartObstacle(tx.Runner("a0.4.0")))
 		}
 
 		// The swarm may still give that machine a container, as soon as its Docker is back.
