@@ -7,8 +7,9 @@
 // Package waypoint.copies decides which machine may write to a volume with copies. The files travel from machine to
 // machine, through the service of package machinelink.
 //
-// Every confirmed write is on the writer, and on at least one of the volume's confirmers unless there are none. So a
-// takeover that has fenced all confirmers, and takes the newest round among them, loses no confirmed write.
+// Every confirmed write is on the writer, and on as many of the volume's confirmers as its acks say, unless there are
+// none. So a takeover that has fenced all but acks-1 of the confirmers, and takes the newest round among them, loses no
+// confirmed write.
 
 package copiespb
 
@@ -289,6 +290,10 @@ type Volume struct {
 	// confirmers are the sorted names of the machines whose copies can confirm a write. The writer is not among them.
 	// Without confirmers the writer confirms alone, and no takeover is automatic.
 	Confirmers []string `protobuf:"bytes,14,rep,name=confirmers,proto3" json:"confirmers,omitempty"`
+	// acks is how many of the confirmers have each confirmed write. It is set together with them, and 0 stands for 1.
+	Acks uint32 `protobuf:"varint,25,opt,name=acks,proto3" json:"acks,omitempty"`
+	// wanted_acks is what acks should be while there are that many confirmers. Both are set since node version 10.
+	WantedAcks uint32 `protobuf:"varint,26,opt,name=wanted_acks,json=wantedAcks,proto3" json:"wanted_acks,omitempty"`
 	// confirmers_version rises each time that confirmers is set, and with each generation.
 	ConfirmersVersion uint64 `protobuf:"varint,15,opt,name=confirmers_version,json=confirmersVersion,proto3" json:"confirmers_version,omitempty"`
 	// handover is the current or the last handover.
@@ -446,6 +451,20 @@ func (x *Volume) GetConfirmers() []string {
 		return x.Confirmers
 	}
 	return nil
+}
+
+func (x *Volume) GetAcks() uint32 {
+	if x != nil {
+		return x.Acks
+	}
+	return 0
+}
+
+func (x *Volume) GetWantedAcks() uint32 {
+	if x != nil {
+		return x.WantedAcks
+	}
+	return 0
 }
 
 func (x *Volume) GetConfirmersVersion() uint64 {
@@ -2394,8 +2413,10 @@ type SetConfirmersRequest struct {
 	Generation        uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	ConfirmersVersion uint64                 `protobuf:"varint,3,opt,name=confirmers_version,json=confirmersVersion,proto3" json:"confirmers_version,omitempty"`
 	Confirmers        []string               `protobuf:"bytes,4,rep,name=confirmers,proto3" json:"confirmers,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// acks is 0 unless the volume has wanted_acks.
+	Acks          uint32 `protobuf:"varint,5,opt,name=acks,proto3" json:"acks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetConfirmersRequest) Reset() {
@@ -2454,6 +2475,13 @@ func (x *SetConfirmersRequest) GetConfirmers() []string {
 		return x.Confirmers
 	}
 	return nil
+}
+
+func (x *SetConfirmersRequest) GetAcks() uint32 {
+	if x != nil {
+		return x.Acks
+	}
+	return 0
 }
 
 // ProvideRequest makes a volume in the project and workspace of the calling job, or changes its options.
@@ -3262,7 +3290,7 @@ var File_api_copiespb_copies_proto protoreflect.FileDescriptor
 
 const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\b\n" +
+	"\x19api/copiespb/copies.proto\x12\x0fwaypoint.copies\x1a!api/deploymentpb/deployment.proto\x1a\x19api/policypb/policy.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb2\t\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -3283,7 +3311,10 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\aholders\x18\r \x03(\v2\x17.waypoint.copies.HolderR\aholders\x12\x1e\n" +
 	"\n" +
 	"confirmers\x18\x0e \x03(\tR\n" +
-	"confirmers\x12-\n" +
+	"confirmers\x12\x18\n" +
+	"\x04acks\x18\x19 \x01(\rB\x04\x88\xe1\x18\x02R\x04acks\x12%\n" +
+	"\vwanted_acks\x18\x1a \x01(\rB\x04\x88\xe1\x18\x02R\n" +
+	"wantedAcks\x12-\n" +
 	"\x12confirmers_version\x18\x0f \x01(\x04R\x11confirmersVersion\x125\n" +
 	"\bhandover\x18\x10 \x01(\v2\x19.waypoint.copies.HandoverR\bhandover\x12\x1f\n" +
 	"\vwhole_since\x18\x11 \x01(\x04R\n" +
@@ -3479,7 +3510,7 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\rReportRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\aholding\x18\x02 \x01(\v2\x18.waypoint.copies.HoldingR\aholding\"\x10\n" +
-	"\x0eReportResponse\"\x9b\x01\n" +
+	"\x0eReportResponse\"\xb5\x01\n" +
 	"\x14SetConfirmersRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -3488,7 +3519,8 @@ const file_api_copiespb_copies_proto_rawDesc = "" +
 	"\x12confirmers_version\x18\x03 \x01(\x04R\x11confirmersVersion\x12$\n" +
 	"\n" +
 	"confirmers\x18\x04 \x03(\tB\x04\x80\xe1\x18\x10R\n" +
-	"confirmers\"\xf4\x02\n" +
+	"confirmers\x12\x18\n" +
+	"\x04acks\x18\x05 \x01(\rB\x04\x88\xe1\x18\x02R\x04acks\"\xf4\x02\n" +
 	"\x0eProvideRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +

@@ -7,8 +7,9 @@
 // Package waypoint.copies decides which machine may write to a volume with copies. The files travel from machine to
 // machine, through the service of package machinelink.
 //
-// Every confirmed write is on the writer, and on at least one of the volume's confirmers unless there are none. So a
-// takeover that has fenced all confirmers, and takes the newest round among them, loses no confirmed write.
+// Every confirmed write is on the writer, and on as many of the volume's confirmers as its acks say, unless there are
+// none. So a takeover that has fenced all but acks-1 of the confirmers, and takes the newest round among them, loses no
+// confirmed write.
 
 package copiespb
 

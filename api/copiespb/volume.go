@@ -86,3 +86,24 @@ func (r *Round) Time() time.Time { return time.UnixMicro(int64(r.GetSequence()))
 func (o *Options) Disposable() *Options {
 	return &Options{Copies: 1, Asynchronous: true, Shared: o.GetShared(), SizeBytes: o.GetSizeBytes()}
 }
+
+// Acknowledgments returns how many of the confirmers have each confirmed write, if there are any.
+func (v *Volume) Acknowledgments() int { return max(int(v.GetAcks()), 1) }
+
+// SurvivesWithout reports whether the confirmers that are not missing have all confirmed writes between them. The writer
+// can confirm no further write once these have refused it.
+func (v *Volume) SurvivesWithout(isMissing func(machine string) bool) bool {
+	missing := 0
+	for _, name := range v.GetConfirmers() {
+		if isMissing(name) {
+			missing++
+		}
+	}
+	return len(v.GetConfirmers()) > 0 && missing < v.Acknowledgments()
+}
+
+// IsSurplus reports whether a holder has no current copy, and the volume has all the copies that it needs without it.
+func (v *Volume) IsSurplus(machine string) bool {
+	isCurrent := machine == v.GetWriter() || slices.Contains(v.GetConfirmers(), machine)
+	return !isCurrent && len(v.GetConfirmers())+1 >= max(int(v.GetOptions().GetCopies()), 2)
+}

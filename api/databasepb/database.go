@@ -3,6 +3,7 @@ package databasepb
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Name returns the name of the database in its project.
@@ -81,4 +82,29 @@ func (x *Spec) Whereabouts() string {
 		return "only on the database's own machine: they are lost with it"
 	}
 	return "on the members' machines: no help if all are lost or broken into"
+}
+
+// Count returns how many members have a role.
+func (x *Status) Count(role Role) (count int) {
+	for _, m := range x.GetMembers() {
+		if m.GetRole() == role {
+			count++
+		}
+	}
+	return count
+}
+
+// Machine returns the machine with a name, or nil.
+func (x *Hosts) Machine(name string) *Host {
+	at := slices.IndexFunc(x.GetMachines(), func(h *Host) bool { return strings.EqualFold(h.GetName(), name) })
+	if at < 0 {
+		return nil
+	}
+	return x.GetMachines()[at]
+}
+
+// IsVacated reports whether a machine has only the data of a former member, whose successor is elsewhere.
+func (x *Placement) IsVacated(host string) bool {
+	isThere := func(m *Member) bool { return strings.EqualFold(m.GetHost(), host) }
+	return slices.Contains(x.GetVacated(), host) && !slices.ContainsFunc(x.GetMembers(), isThere)
 }

@@ -640,12 +640,17 @@ func (x *Login) GetNoPassword() bool {
 
 // Placement says where the members run and how apps reach them.
 type Placement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Swarm         string                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`                             // ID; empty: its one member is a container
-	RunnerHost    string                 `protobuf:"bytes,2,opt,name=runner_host,json=runnerHost,proto3" json:"runner_host,omitempty"` // without a swarm: only a runner on this host can change it
-	Members       []*Member              `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
-	HostPort      uint32                 `protobuf:"varint,4,opt,name=host_port,json=hostPort,proto3" json:"host_port,omitempty"` // the first of two on 127.0.0.1, if it uses the network of its machine; else 0
-	ProxyIp       string                 `protobuf:"bytes,5,opt,name=proxy_ip,json=proxyIp,proto3" json:"proxy_ip,omitempty"`     // in a swarm: on each machine, the address of the proxy there
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Swarm      string                 `protobuf:"bytes,1,opt,name=swarm,proto3" json:"swarm,omitempty"`                             // ID; empty: its one member is a container
+	RunnerHost string                 `protobuf:"bytes,2,opt,name=runner_host,json=runnerHost,proto3" json:"runner_host,omitempty"` // without a swarm: only a runner on this host can change it
+	Members    []*Member              `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	HostPort   uint32                 `protobuf:"varint,4,opt,name=host_port,json=hostPort,proto3" json:"host_port,omitempty"` // the first of two on 127.0.0.1, if it uses the network of its machine; else 0
+	ProxyIp    string                 `protobuf:"bytes,5,opt,name=proxy_ip,json=proxyIp,proto3" json:"proxy_ip,omitempty"`     // in a swarm: on each machine, the address of the proxy there
+	// sync_replicas is how many replicas a write waits for, if there are that many; 0 stands for 1. It is set since node
+	// version 10, as is the next.
+	SyncReplicas uint32 `protobuf:"varint,6,opt,name=sync_replicas,json=syncReplicas,proto3" json:"sync_replicas,omitempty"`
+	// vacated names the machines whose members have got successors elsewhere. They delete their data of the database.
+	Vacated       []string `protobuf:"bytes,7,rep,name=vacated,proto3" json:"vacated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +718,20 @@ func (x *Placement) GetProxyIp() string {
 		return x.ProxyIp
 	}
 	return ""
+}
+
+func (x *Placement) GetSyncReplicas() uint32 {
+	if x != nil {
+		return x.SyncReplicas
+	}
+	return 0
+}
+
+func (x *Placement) GetVacated() []string {
+	if x != nil {
+		return x.Vacated
+	}
+	return nil
 }
 
 type Member struct {
@@ -1428,6 +1447,7 @@ type ListDatabasesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Databases     []*Status              `protobuf:"bytes,1,rep,name=databases,proto3" json:"databases,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty: there are no more
+	Hosts         *Hosts                 `protobuf:"bytes,3,opt,name=hosts,proto3" json:"hosts,omitempty"`                                        // only for jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1476,6 +1496,150 @@ func (x *ListDatabasesResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *ListDatabasesResponse) GetHosts() *Hosts {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+// Hosts is what a job needs to know of the registered machines in order to place members.
+type Hosts struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	ToleratedFailures uint32                 `protobuf:"varint,1,opt,name=tolerated_failures,json=toleratedFailures,proto3" json:"tolerated_failures,omitempty"` // how many machines a database should survive, unless its block opts out
+	Machines          []*Host                `protobuf:"bytes,2,rep,name=machines,proto3" json:"machines,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Hosts) Reset() {
+	*x = Hosts{}
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hosts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hosts) ProtoMessage() {}
+
+func (x *Hosts) ProtoReflect() protoreflect.Message {
+	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
+func (*Hosts) Descriptor() ([]byte, []int) {
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Hosts) GetToleratedFailures() uint32 {
+	if x != nil {
+		return x.ToleratedFailures
+	}
+	return 0
+}
+
+func (x *Hosts) GetMachines() []*Host {
+	if x != nil {
+		return x.Machines
+	}
+	return nil
+}
+
+type Host struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Zone          string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`                             // empty: the machine has no such label
+	Members       uint32                 `protobuf:"varint,3,opt,name=members,proto3" json:"members,omitempty"`                      // of all databases
+	RoomBytes     uint64                 `protobuf:"varint,4,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"` // how much its disk can take; 0: unknown
+	Failed        bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`                        // it is down, or drained for a fault
+	GivenUp       bool                   `protobuf:"varint,6,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`       // it has failed for so long that its members get successors
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Host) Reset() {
+	*x = Host{}
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Host) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Host) ProtoMessage() {}
+
+func (x *Host) ProtoReflect() protoreflect.Message {
+	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Host.ProtoReflect.Descriptor instead.
+func (*Host) Descriptor() ([]byte, []int) {
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Host) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Host) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Host) GetMembers() uint32 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
+func (x *Host) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
+func (x *Host) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *Host) GetGivenUp() bool {
+	if x != nil {
+		return x.GivenUp
+	}
+	return false
+}
+
 type ApplyDatabaseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *deploymentpb.Fence    `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -1491,7 +1655,7 @@ type ApplyDatabaseRequest struct {
 
 func (x *ApplyDatabaseRequest) Reset() {
 	*x = ApplyDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1667,7 @@ func (x *ApplyDatabaseRequest) String() string {
 func (*ApplyDatabaseRequest) ProtoMessage() {}
 
 func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[14]
+	mi := &file_api_databasepb_database_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1680,7 @@ func (x *ApplyDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{14}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ApplyDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1581,7 +1745,7 @@ type ApplyDatabaseResponse struct {
 
 func (x *ApplyDatabaseResponse) Reset() {
 	*x = ApplyDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1757,7 @@ func (x *ApplyDatabaseResponse) String() string {
 func (*ApplyDatabaseResponse) ProtoMessage() {}
 
 func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[15]
+	mi := &file_api_databasepb_database_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1770,7 @@ func (x *ApplyDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ApplyDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{15}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ApplyDatabaseResponse) GetServerAddrs() []string {
@@ -1640,7 +1804,7 @@ type DeleteDatabaseRequest struct {
 
 func (x *DeleteDatabaseRequest) Reset() {
 	*x = DeleteDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1816,7 @@ func (x *DeleteDatabaseRequest) String() string {
 func (*DeleteDatabaseRequest) ProtoMessage() {}
 
 func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[16]
+	mi := &file_api_databasepb_database_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1829,7 @@ func (x *DeleteDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{16}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1690,7 +1854,7 @@ type DeleteDatabaseResponse struct {
 
 func (x *DeleteDatabaseResponse) Reset() {
 	*x = DeleteDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1866,7 @@ func (x *DeleteDatabaseResponse) String() string {
 func (*DeleteDatabaseResponse) ProtoMessage() {}
 
 func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[17]
+	mi := &file_api_databasepb_database_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1879,7 @@ func (x *DeleteDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{17}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
 }
 
 type ReplaceDatabaseRequest struct {
@@ -1731,7 +1895,7 @@ type ReplaceDatabaseRequest struct {
 
 func (x *ReplaceDatabaseRequest) Reset() {
 	*x = ReplaceDatabaseRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1907,7 @@ func (x *ReplaceDatabaseRequest) String() string {
 func (*ReplaceDatabaseRequest) ProtoMessage() {}
 
 func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[18]
+	mi := &file_api_databasepb_database_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +1920,7 @@ func (x *ReplaceDatabaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{18}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplaceDatabaseRequest) GetFence() *deploymentpb.Fence {
@@ -1802,7 +1966,7 @@ type ReplaceDatabaseResponse struct {
 
 func (x *ReplaceDatabaseResponse) Reset() {
 	*x = ReplaceDatabaseResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1978,7 @@ func (x *ReplaceDatabaseResponse) String() string {
 func (*ReplaceDatabaseResponse) ProtoMessage() {}
 
 func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[19]
+	mi := &file_api_databasepb_database_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1991,7 @@ func (x *ReplaceDatabaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDatabaseResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDatabaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{19}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
 }
 
 type GetUsesRequest struct {
@@ -1839,7 +2003,7 @@ type GetUsesRequest struct {
 
 func (x *GetUsesRequest) Reset() {
 	*x = GetUsesRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +2015,7 @@ func (x *GetUsesRequest) String() string {
 func (*GetUsesRequest) ProtoMessage() {}
 
 func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[20]
+	mi := &file_api_databasepb_database_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +2028,7 @@ func (x *GetUsesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesRequest.ProtoReflect.Descriptor instead.
 func (*GetUsesRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{20}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetUsesRequest) GetDeploymentId() string {
@@ -1883,7 +2047,7 @@ type GetUsesResponse struct {
 
 func (x *GetUsesResponse) Reset() {
 	*x = GetUsesResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +2059,7 @@ func (x *GetUsesResponse) String() string {
 func (*GetUsesResponse) ProtoMessage() {}
 
 func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[21]
+	mi := &file_api_databasepb_database_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +2072,7 @@ func (x *GetUsesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsesResponse.ProtoReflect.Descriptor instead.
 func (*GetUsesResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{21}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetUsesResponse) GetUses() []*Use {
@@ -1930,7 +2094,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2106,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[22]
+	mi := &file_api_databasepb_database_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2119,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{22}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Use) GetVariable() string {
@@ -1988,7 +2152,7 @@ type GetSecretsRequest struct {
 
 func (x *GetSecretsRequest) Reset() {
 	*x = GetSecretsRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2164,7 @@ func (x *GetSecretsRequest) String() string {
 func (*GetSecretsRequest) ProtoMessage() {}
 
 func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[23]
+	mi := &file_api_databasepb_database_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2177,7 @@ func (x *GetSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{23}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetSecretsRequest) GetId() string {
@@ -2032,7 +2196,7 @@ type GetSecretsResponse struct {
 
 func (x *GetSecretsResponse) Reset() {
 	*x = GetSecretsResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2208,7 @@ func (x *GetSecretsResponse) String() string {
 func (*GetSecretsResponse) ProtoMessage() {}
 
 func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[24]
+	mi := &file_api_databasepb_database_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2221,7 @@ func (x *GetSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretsResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{24}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetSecretsResponse) GetSecrets() *Secrets {
@@ -2076,7 +2240,7 @@ type GetURLRequest struct {
 
 func (x *GetURLRequest) Reset() {
 	*x = GetURLRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2252,7 @@ func (x *GetURLRequest) String() string {
 func (*GetURLRequest) ProtoMessage() {}
 
 func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[25]
+	mi := &file_api_databasepb_database_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2265,7 @@ func (x *GetURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLRequest.ProtoReflect.Descriptor instead.
 func (*GetURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{25}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetURLRequest) GetId() string {
@@ -2120,7 +2284,7 @@ type GetURLResponse struct {
 
 func (x *GetURLResponse) Reset() {
 	*x = GetURLResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2296,7 @@ func (x *GetURLResponse) String() string {
 func (*GetURLResponse) ProtoMessage() {}
 
 func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[26]
+	mi := &file_api_databasepb_database_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2309,7 @@ func (x *GetURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetURLResponse.ProtoReflect.Descriptor instead.
 func (*GetURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{26}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetURLResponse) GetUrl() string {
@@ -2165,7 +2329,7 @@ type RequestBackupRequest struct {
 
 func (x *RequestBackupRequest) Reset() {
 	*x = RequestBackupRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2341,7 @@ func (x *RequestBackupRequest) String() string {
 func (*RequestBackupRequest) ProtoMessage() {}
 
 func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[27]
+	mi := &file_api_databasepb_database_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2354,7 @@ func (x *RequestBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupRequest.ProtoReflect.Descriptor instead.
 func (*RequestBackupRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{27}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RequestBackupRequest) GetId() string {
@@ -2216,7 +2380,7 @@ type RequestBackupResponse struct {
 
 func (x *RequestBackupResponse) Reset() {
 	*x = RequestBackupResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2392,7 @@ func (x *RequestBackupResponse) String() string {
 func (*RequestBackupResponse) ProtoMessage() {}
 
 func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[28]
+	mi := &file_api_databasepb_database_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2405,7 @@ func (x *RequestBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestBackupResponse.ProtoReflect.Descriptor instead.
 func (*RequestBackupResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{28}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RequestBackupResponse) GetBackups() *Backups {
@@ -2261,7 +2425,7 @@ type ReportContainerRequest struct {
 
 func (x *ReportContainerRequest) Reset() {
 	*x = ReportContainerRequest{}
-	mi := &file_api_databasepb_database_proto_msgTypes[29]
+	mi := &file_api_databasepb_database_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2437,7 @@ func (x *ReportContainerRequest) String() string {
 func (*ReportContainerRequest) ProtoMessage() {}
 
 func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[29]
+	mi := &file_api_databasepb_database_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2450,7 @@ func (x *ReportContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerRequest.ProtoReflect.Descriptor instead.
 func (*ReportContainerRequest) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{29}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReportContainerRequest) GetId() string {
@@ -2312,7 +2476,7 @@ type ReportContainerResponse struct {
 
 func (x *ReportContainerResponse) Reset() {
 	*x = ReportContainerResponse{}
-	mi := &file_api_databasepb_database_proto_msgTypes[30]
+	mi := &file_api_databasepb_database_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2324,7 +2488,7 @@ func (x *ReportContainerResponse) String() string {
 func (*ReportContainerResponse) ProtoMessage() {}
 
 func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_databasepb_database_proto_msgTypes[30]
+	mi := &file_api_databasepb_database_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2337,7 +2501,7 @@ func (x *ReportContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportContainerResponse.ProtoReflect.Descriptor instead.
 func (*ReportContainerResponse) Descriptor() ([]byte, []int) {
-	return file_api_databasepb_database_proto_rawDescGZIP(), []int{30}
+	return file_api_databasepb_database_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportContainerResponse) GetDestroyed() bool {
@@ -2424,14 +2588,16 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\tsuperuser\x18\x03 \x01(\bR\tsuperuser\x12%\n" +
 	"\x0egiven_password\x18\x04 \x01(\bR\rgivenPassword\x12\x1f\n" +
 	"\vno_password\x18\x05 \x01(\bR\n" +
-	"noPassword\"\xb5\x01\n" +
+	"noPassword\"\x85\x02\n" +
 	"\tPlacement\x12\x14\n" +
 	"\x05swarm\x18\x01 \x01(\tR\x05swarm\x12\x1f\n" +
 	"\vrunner_host\x18\x02 \x01(\tR\n" +
 	"runnerHost\x129\n" +
-	"\amembers\x18\x03 \x03(\v2\x19.waypoint.database.MemberB\x04\x80\xe1\x18\x03R\amembers\x12\x1b\n" +
+	"\amembers\x18\x03 \x03(\v2\x19.waypoint.database.MemberB\x04\x80\xe1\x18\x05R\amembers\x12\x1b\n" +
 	"\thost_port\x18\x04 \x01(\rR\bhostPort\x12\x19\n" +
-	"\bproxy_ip\x18\x05 \x01(\tR\aproxyIp\"J\n" +
+	"\bproxy_ip\x18\x05 \x01(\tR\aproxyIp\x12)\n" +
+	"\rsync_replicas\x18\x06 \x01(\rB\x04\x88\xe1\x18\x02R\fsyncReplicas\x12#\n" +
+	"\avacated\x18\a \x03(\tB\t\x80\xe1\x18\x80\x02\x88\xe1\x18\x02R\avacated\"J\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -2496,10 +2662,22 @@ const file_api_databasepb_database_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12$\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"x\n" +
+	"page_token\x18\x03 \x01(\tB\x05\xf8\xe0\x18\x80\bR\tpageToken\"\xae\x01\n" +
 	"\x15ListDatabasesResponse\x127\n" +
 	"\tdatabases\x18\x01 \x03(\v2\x19.waypoint.database.StatusR\tdatabases\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc4\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x124\n" +
+	"\x05hosts\x18\x03 \x01(\v2\x18.waypoint.database.HostsB\x04\x88\xe1\x18\x02R\x05hosts\"k\n" +
+	"\x05Hosts\x12-\n" +
+	"\x12tolerated_failures\x18\x01 \x01(\rR\x11toleratedFailures\x123\n" +
+	"\bmachines\x18\x02 \x03(\v2\x17.waypoint.database.HostR\bmachines\"\x9a\x01\n" +
+	"\x04Host\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
+	"\amembers\x18\x03 \x01(\rR\amembers\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\x04 \x01(\x04R\troomBytes\x12\x16\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\x12\x19\n" +
+	"\bgiven_up\x18\x06 \x01(\bR\agivenUp\"\xc4\x02\n" +
 	"\x14ApplyDatabaseRequest\x120\n" +
 	"\x05fence\x18\x01 \x01(\v2\x1a.waypoint.deployment.FenceR\x05fence\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12#\n" +
@@ -2596,7 +2774,7 @@ func file_api_databasepb_database_proto_rawDescGZIP() []byte {
 }
 
 var file_api_databasepb_database_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_api_databasepb_database_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_api_databasepb_database_proto_goTypes = []any{
 	(State)(0),                      // 0: waypoint.database.State
 	(Role)(0),                       // 1: waypoint.database.Role
@@ -2614,101 +2792,105 @@ var file_api_databasepb_database_proto_goTypes = []any{
 	(*Status)(nil),                  // 13: waypoint.database.Status
 	(*ListDatabasesRequest)(nil),    // 14: waypoint.database.ListDatabasesRequest
 	(*ListDatabasesResponse)(nil),   // 15: waypoint.database.ListDatabasesResponse
-	(*ApplyDatabaseRequest)(nil),    // 16: waypoint.database.ApplyDatabaseRequest
-	(*ApplyDatabaseResponse)(nil),   // 17: waypoint.database.ApplyDatabaseResponse
-	(*DeleteDatabaseRequest)(nil),   // 18: waypoint.database.DeleteDatabaseRequest
-	(*DeleteDatabaseResponse)(nil),  // 19: waypoint.database.DeleteDatabaseResponse
-	(*ReplaceDatabaseRequest)(nil),  // 20: waypoint.database.ReplaceDatabaseRequest
-	(*ReplaceDatabaseResponse)(nil), // 21: waypoint.database.ReplaceDatabaseResponse
-	(*GetUsesRequest)(nil),          // 22: waypoint.database.GetUsesRequest
-	(*GetUsesResponse)(nil),         // 23: waypoint.database.GetUsesResponse
-	(*Use)(nil),                     // 24: waypoint.database.Use
-	(*GetSecretsRequest)(nil),       // 25: waypoint.database.GetSecretsRequest
-	(*GetSecretsResponse)(nil),      // 26: waypoint.database.GetSecretsResponse
-	(*GetURLRequest)(nil),           // 27: waypoint.database.GetURLRequest
-	(*GetURLResponse)(nil),          // 28: waypoint.database.GetURLResponse
-	(*RequestBackupRequest)(nil),    // 29: waypoint.database.RequestBackupRequest
-	(*RequestBackupResponse)(nil),   // 30: waypoint.database.RequestBackupResponse
-	(*ReportContainerRequest)(nil),  // 31: waypoint.database.ReportContainerRequest
-	(*ReportContainerResponse)(nil), // 32: waypoint.database.ReportContainerResponse
-	nil,                             // 33: waypoint.database.Spec.ParametersEntry
-	nil,                             // 34: waypoint.database.Spec.ResourcesEntry
-	(*apppb.Ref)(nil),               // 35: waypoint.app.Ref
-	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-	(*backuppb.Store)(nil),          // 37: waypoint.backup.Store
-	(*durationpb.Duration)(nil),     // 38: google.protobuf.Duration
-	(*backuppb.Status)(nil),         // 39: waypoint.backup.Status
-	(*deploymentpb.Fence)(nil),      // 40: waypoint.deployment.Fence
+	(*Hosts)(nil),                   // 16: waypoint.database.Hosts
+	(*Host)(nil),                    // 17: waypoint.database.Host
+	(*ApplyDatabaseRequest)(nil),    // 18: waypoint.database.ApplyDatabaseRequest
+	(*ApplyDatabaseResponse)(nil),   // 19: waypoint.database.ApplyDatabaseResponse
+	(*DeleteDatabaseRequest)(nil),   // 20: waypoint.database.DeleteDatabaseRequest
+	(*DeleteDatabaseResponse)(nil),  // 21: waypoint.database.DeleteDatabaseResponse
+	(*ReplaceDatabaseRequest)(nil),  // 22: waypoint.database.ReplaceDatabaseRequest
+	(*ReplaceDatabaseResponse)(nil), // 23: waypoint.database.ReplaceDatabaseResponse
+	(*GetUsesRequest)(nil),          // 24: waypoint.database.GetUsesRequest
+	(*GetUsesResponse)(nil),         // 25: waypoint.database.GetUsesResponse
+	(*Use)(nil),                     // 26: waypoint.database.Use
+	(*GetSecretsRequest)(nil),       // 27: waypoint.database.GetSecretsRequest
+	(*GetSecretsResponse)(nil),      // 28: waypoint.database.GetSecretsResponse
+	(*GetURLRequest)(nil),           // 29: waypoint.database.GetURLRequest
+	(*GetURLResponse)(nil),          // 30: waypoint.database.GetURLResponse
+	(*RequestBackupRequest)(nil),    // 31: waypoint.database.RequestBackupRequest
+	(*RequestBackupResponse)(nil),   // 32: waypoint.database.RequestBackupResponse
+	(*ReportContainerRequest)(nil),  // 33: waypoint.database.ReportContainerRequest
+	(*ReportContainerResponse)(nil), // 34: waypoint.database.ReportContainerResponse
+	nil,                             // 35: waypoint.database.Spec.ParametersEntry
+	nil,                             // 36: waypoint.database.Spec.ResourcesEntry
+	(*apppb.Ref)(nil),               // 37: waypoint.app.Ref
+	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
+	(*backuppb.Store)(nil),          // 39: waypoint.backup.Store
+	(*durationpb.Duration)(nil),     // 40: google.protobuf.Duration
+	(*backuppb.Status)(nil),         // 41: waypoint.backup.Status
+	(*deploymentpb.Fence)(nil),      // 42: waypoint.deployment.Fence
 }
 var file_api_databasepb_database_proto_depIdxs = []int32{
-	35, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
+	37, // 0: waypoint.database.Database.app:type_name -> waypoint.app.Ref
 	4,  // 1: waypoint.database.Database.spec:type_name -> waypoint.database.Spec
 	0,  // 2: waypoint.database.Database.state:type_name -> waypoint.database.State
 	11, // 3: waypoint.database.Database.backups:type_name -> waypoint.database.Backups
-	36, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
+	38, // 4: waypoint.database.Database.created_at:type_name -> google.protobuf.Timestamp
 	3,  // 5: waypoint.database.Database.rename:type_name -> waypoint.database.Rename
-	36, // 6: waypoint.database.Database.in_use_since:type_name -> google.protobuf.Timestamp
-	36, // 7: waypoint.database.Database.in_use_until:type_name -> google.protobuf.Timestamp
-	33, // 8: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
-	34, // 9: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
-	37, // 10: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
-	38, // 11: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
-	38, // 12: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
+	38, // 6: waypoint.database.Database.in_use_since:type_name -> google.protobuf.Timestamp
+	38, // 7: waypoint.database.Database.in_use_until:type_name -> google.protobuf.Timestamp
+	35, // 8: waypoint.database.Spec.parameters:type_name -> waypoint.database.Spec.ParametersEntry
+	36, // 9: waypoint.database.Spec.resources:type_name -> waypoint.database.Spec.ResourcesEntry
+	39, // 10: waypoint.database.Spec.store:type_name -> waypoint.backup.Store
+	40, // 11: waypoint.database.Spec.backup_every:type_name -> google.protobuf.Duration
+	40, // 12: waypoint.database.Spec.backup_keep:type_name -> google.protobuf.Duration
 	6,  // 13: waypoint.database.Spec.placement:type_name -> waypoint.database.Placement
 	8,  // 14: waypoint.database.Spec.origin:type_name -> waypoint.database.Origin
 	5,  // 15: waypoint.database.Spec.login:type_name -> waypoint.database.Login
 	7,  // 16: waypoint.database.Placement.members:type_name -> waypoint.database.Member
-	37, // 17: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
-	36, // 18: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
+	39, // 17: waypoint.database.Origin.store:type_name -> waypoint.backup.Store
+	38, // 18: waypoint.database.Origin.at:type_name -> google.protobuf.Timestamp
 	9,  // 19: waypoint.database.Origin.predecessors:type_name -> waypoint.database.Archive
-	37, // 20: waypoint.database.Archive.store:type_name -> waypoint.backup.Store
-	36, // 21: waypoint.database.Archive.until:type_name -> google.protobuf.Timestamp
-	37, // 22: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
-	39, // 23: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
-	36, // 24: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
-	36, // 25: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
-	36, // 26: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
+	39, // 20: waypoint.database.Archive.store:type_name -> waypoint.backup.Store
+	38, // 21: waypoint.database.Archive.until:type_name -> google.protobuf.Timestamp
+	39, // 22: waypoint.database.Secrets.store:type_name -> waypoint.backup.Store
+	41, // 23: waypoint.database.Backups.status:type_name -> waypoint.backup.Status
+	38, // 24: waypoint.database.Backups.full_at:type_name -> google.protobuf.Timestamp
+	38, // 25: waypoint.database.Backups.first_at:type_name -> google.protobuf.Timestamp
+	38, // 26: waypoint.database.Backups.local_until:type_name -> google.protobuf.Timestamp
 	9,  // 27: waypoint.database.Backups.earlier:type_name -> waypoint.database.Archive
 	7,  // 28: waypoint.database.MemberStatus.member:type_name -> waypoint.database.Member
 	1,  // 29: waypoint.database.MemberStatus.role:type_name -> waypoint.database.Role
 	2,  // 30: waypoint.database.Status.database:type_name -> waypoint.database.Database
 	12, // 31: waypoint.database.Status.members:type_name -> waypoint.database.MemberStatus
-	35, // 32: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
+	37, // 32: waypoint.database.ListDatabasesRequest.app:type_name -> waypoint.app.Ref
 	13, // 33: waypoint.database.ListDatabasesResponse.databases:type_name -> waypoint.database.Status
-	40, // 34: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	35, // 35: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
-	4,  // 36: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
-	0,  // 37: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
-	10, // 38: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
-	3,  // 39: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
-	40, // 40: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	40, // 41: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
-	24, // 42: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
-	10, // 43: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
-	11, // 44: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
-	14, // 45: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
-	16, // 46: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
-	18, // 47: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
-	20, // 48: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
-	22, // 49: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
-	25, // 50: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
-	27, // 51: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
-	29, // 52: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
-	31, // 53: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
-	15, // 54: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
-	17, // 55: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
-	19, // 56: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
-	21, // 57: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
-	23, // 58: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
-	26, // 59: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
-	28, // 60: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
-	30, // 61: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
-	32, // 62: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
-	54, // [54:63] is the sub-list for method output_type
-	45, // [45:54] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	16, // 34: waypoint.database.ListDatabasesResponse.hosts:type_name -> waypoint.database.Hosts
+	17, // 35: waypoint.database.Hosts.machines:type_name -> waypoint.database.Host
+	42, // 36: waypoint.database.ApplyDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	37, // 37: waypoint.database.ApplyDatabaseRequest.app:type_name -> waypoint.app.Ref
+	4,  // 38: waypoint.database.ApplyDatabaseRequest.spec:type_name -> waypoint.database.Spec
+	0,  // 39: waypoint.database.ApplyDatabaseRequest.state:type_name -> waypoint.database.State
+	10, // 40: waypoint.database.ApplyDatabaseRequest.secrets:type_name -> waypoint.database.Secrets
+	3,  // 41: waypoint.database.ApplyDatabaseRequest.rename:type_name -> waypoint.database.Rename
+	42, // 42: waypoint.database.DeleteDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	42, // 43: waypoint.database.ReplaceDatabaseRequest.fence:type_name -> waypoint.deployment.Fence
+	26, // 44: waypoint.database.GetUsesResponse.uses:type_name -> waypoint.database.Use
+	10, // 45: waypoint.database.GetSecretsResponse.secrets:type_name -> waypoint.database.Secrets
+	11, // 46: waypoint.database.RequestBackupResponse.backups:type_name -> waypoint.database.Backups
+	14, // 47: waypoint.database.DatabaseService.ListDatabases:input_type -> waypoint.database.ListDatabasesRequest
+	18, // 48: waypoint.database.DatabaseService.ApplyDatabase:input_type -> waypoint.database.ApplyDatabaseRequest
+	20, // 49: waypoint.database.DatabaseService.DeleteDatabase:input_type -> waypoint.database.DeleteDatabaseRequest
+	22, // 50: waypoint.database.DatabaseService.ReplaceDatabase:input_type -> waypoint.database.ReplaceDatabaseRequest
+	24, // 51: waypoint.database.DatabaseService.GetUses:input_type -> waypoint.database.GetUsesRequest
+	27, // 52: waypoint.database.DatabaseService.GetSecrets:input_type -> waypoint.database.GetSecretsRequest
+	29, // 53: waypoint.database.DatabaseService.GetURL:input_type -> waypoint.database.GetURLRequest
+	31, // 54: waypoint.database.DatabaseService.RequestBackup:input_type -> waypoint.database.RequestBackupRequest
+	33, // 55: waypoint.database.DatabaseService.ReportContainer:input_type -> waypoint.database.ReportContainerRequest
+	15, // 56: waypoint.database.DatabaseService.ListDatabases:output_type -> waypoint.database.ListDatabasesResponse
+	19, // 57: waypoint.database.DatabaseService.ApplyDatabase:output_type -> waypoint.database.ApplyDatabaseResponse
+	21, // 58: waypoint.database.DatabaseService.DeleteDatabase:output_type -> waypoint.database.DeleteDatabaseResponse
+	23, // 59: waypoint.database.DatabaseService.ReplaceDatabase:output_type -> waypoint.database.ReplaceDatabaseResponse
+	25, // 60: waypoint.database.DatabaseService.GetUses:output_type -> waypoint.database.GetUsesResponse
+	28, // 61: waypoint.database.DatabaseService.GetSecrets:output_type -> waypoint.database.GetSecretsResponse
+	30, // 62: waypoint.database.DatabaseService.GetURL:output_type -> waypoint.database.GetURLResponse
+	32, // 63: waypoint.database.DatabaseService.RequestBackup:output_type -> waypoint.database.RequestBackupResponse
+	34, // 64: waypoint.database.DatabaseService.ReportContainer:output_type -> waypoint.database.ReportContainerResponse
+	56, // [56:65] is the sub-list for method output_type
+	47, // [47:56] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_api_databasepb_database_proto_init() }
@@ -2723,7 +2905,7 @@ func file_api_databasepb_database_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_databasepb_database_proto_rawDesc), len(file_api_databasepb_database_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -540,9 +540,12 @@ type Machine struct {
 	LeadsSwarm bool `protobuf:"varint,25,opt,name=leads_swarm,json=leadsSwarm,proto3" json:"leads_swarm,omitempty"`
 	// spare is true for the machine that leads the swarm, or is about to. Work that runs only once prefers the others,
 	// because the swarm starts no container while it elects a leader.
-	Spare         bool `protobuf:"varint,26,opt,name=spare,proto3" json:"spare,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spare bool `protobuf:"varint,26,opt,name=spare,proto3" json:"spare,omitempty"`
+	// movable_memory_bytes is how much of the used memory in facts belonged to apps that would start elsewhere without
+	// this machine.
+	MovableMemoryBytes uint64 `protobuf:"varint,27,opt,name=movable_memory_bytes,json=movableMemoryBytes,proto3" json:"movable_memory_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Machine) Reset() {
@@ -727,6 +730,13 @@ func (x *Machine) GetSpare() bool {
 		return x.Spare
 	}
 	return false
+}
+
+func (x *Machine) GetMovableMemoryBytes() uint64 {
+	if x != nil {
+		return x.MovableMemoryBytes
+	}
+	return 0
 }
 
 // Impairment says which part of a machine fails.
@@ -1381,7 +1391,7 @@ func (x *Growth) GetPath() string {
 	return ""
 }
 
-// Drain is the moving of all work off a machine, and back. At most one machine has a drain at a time.
+// Drain is the moving of all work off a machine, and back. Besides automatic ones, there is one drain at a time.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is a ULID. Reports about an earlier drain are refused.
@@ -2859,7 +2869,12 @@ type CheckResponse struct {
 	// only_machine is true if the cluster has one machine, which is not expected to survive.
 	OnlyMachine bool `protobuf:"varint,6,opt,name=only_machine,json=onlyMachine,proto3" json:"only_machine,omitempty"`
 	// backed_up is true if that machine's apps run, and its backups go to a bucket without a known problem.
-	BackedUp      bool `protobuf:"varint,7,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
+	BackedUp bool `protobuf:"varint,7,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
+	// tolerated_failures is how many machines, whichever they are, can go off with nothing worse than pauses: 0, 1 or 2.
+	ToleratedFailures uint32 `protobuf:"varint,8,opt,name=tolerated_failures,json=toleratedFailures,proto3" json:"tolerated_failures,omitempty"`
+	// pairs are the harms that take two failures, sorted by their machines. They are only looked for if the servers
+	// survive two.
+	Pairs         []*PairCheck `protobuf:"bytes,9,rep,name=pairs,proto3" json:"pairs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2943,6 +2958,73 @@ func (x *CheckResponse) GetBackedUp() bool {
 	return false
 }
 
+func (x *CheckResponse) GetToleratedFailures() uint32 {
+	if x != nil {
+		return x.ToleratedFailures
+	}
+	return 0
+}
+
+func (x *CheckResponse) GetPairs() []*PairCheck {
+	if x != nil {
+		return x.Pairs
+	}
+	return nil
+}
+
+// PairCheck says what stops, or is lost, if two machines go off together.
+type PairCheck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machines      []string               `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"`
+	Findings      []*Finding             `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PairCheck) Reset() {
+	*x = PairCheck{}
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PairCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PairCheck) ProtoMessage() {}
+
+func (x *PairCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PairCheck.ProtoReflect.Descriptor instead.
+func (*PairCheck) Descriptor() ([]byte, []int) {
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PairCheck) GetMachines() []string {
+	if x != nil {
+		return x.Machines
+	}
+	return nil
+}
+
+func (x *PairCheck) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 type TrialRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// required names machines that are tried even if they seem to be down.
@@ -2953,7 +3035,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3047,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[28]
+	mi := &file_api_machinepb_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3060,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{28}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TrialRequest) GetRequired() []string {
@@ -3000,7 +3082,7 @@ type TrialResponse struct {
 
 func (x *TrialResponse) Reset() {
 	*x = TrialResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3094,7 @@ func (x *TrialResponse) String() string {
 func (*TrialResponse) ProtoMessage() {}
 
 func (x *TrialResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[29]
+	mi := &file_api_machinepb_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3107,7 @@ func (x *TrialResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResponse.ProtoReflect.Descriptor instead.
 func (*TrialResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{29}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrialResponse) GetProgress() string {
@@ -3058,7 +3140,7 @@ type TrialResult struct {
 
 func (x *TrialResult) Reset() {
 	*x = TrialResult{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3152,7 @@ func (x *TrialResult) String() string {
 func (*TrialResult) ProtoMessage() {}
 
 func (x *TrialResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[30]
+	mi := &file_api_machinepb_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3165,7 @@ func (x *TrialResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialResult.ProtoReflect.Descriptor instead.
 func (*TrialResult) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{30}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TrialResult) GetPassed() bool {
@@ -3129,7 +3211,7 @@ type TrialFinding struct {
 
 func (x *TrialFinding) Reset() {
 	*x = TrialFinding{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3223,7 @@ func (x *TrialFinding) String() string {
 func (*TrialFinding) ProtoMessage() {}
 
 func (x *TrialFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[31]
+	mi := &file_api_machinepb_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3236,7 @@ func (x *TrialFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialFinding.ProtoReflect.Descriptor instead.
 func (*TrialFinding) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{31}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TrialFinding) GetMachine() string {
@@ -3199,7 +3281,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3211,7 +3293,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[32]
+	mi := &file_api_machinepb_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3224,7 +3306,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{32}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainRequest) GetName() string {
@@ -3257,7 +3339,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3351,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[33]
+	mi := &file_api_machinepb_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3364,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{33}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DrainResponse) GetMachine() *Machine {
@@ -3301,7 +3383,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3395,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[34]
+	mi := &file_api_machinepb_machine_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3408,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{34}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResumeRequest) GetName() string {
@@ -3345,7 +3427,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3439,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[35]
+	mi := &file_api_machinepb_machine_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3452,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{35}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResumeResponse) GetMachine() *Machine {
@@ -3389,7 +3471,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3483,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[36]
+	mi := &file_api_machinepb_machine_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3496,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{36}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportRequest) GetFacts() *Facts {
@@ -3432,7 +3514,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3526,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[37]
+	mi := &file_api_machinepb_machine_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3539,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{37}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
 }
 
 type WatchRequest struct {
@@ -3468,7 +3550,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3480,7 +3562,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[38]
+	mi := &file_api_machinepb_machine_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3493,7 +3575,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{38}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{39}
 }
 
 // WatchResponse is all that a machine service needs to know. It is sent first, and again after each change.
@@ -3532,7 +3614,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[39]
+	mi := &file_api_machinepb_machine_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3626,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[39]
+	mi := &file_api_machinepb_machine_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3639,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{39}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchResponse) GetMachine() *Machine {
@@ -3689,7 +3771,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_machinepb_machine_proto_msgTypes[40]
+	mi := &file_api_machinepb_machine_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3783,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_machinepb_machine_proto_msgTypes[40]
+	mi := &file_api_machinepb_machine_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3796,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{40}
+	return file_api_machinepb_machine_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Peer) GetName() string {
@@ -3784,7 +3866,7 @@ var File_api_machinepb_machine_proto protoreflect.FileDescriptor
 
 const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf6\x06\n" +
+	"\x1bapi/machinepb/machine.proto\x12\x10waypoint.machine\x1a\x13api/apppb/app.proto\x1a\x19api/copiespb/copies.proto\x1a!api/deploymentpb/deployment.proto\x1a\x19api/machinepb/patch.proto\x1a\x19api/policypb/policy.proto\x1a\x15api/portpb/port.proto\x1a\x1bapi/versionpb/version.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xae\a\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tsystem_id\x18\x02 \x01(\tR\bsystemId\x12\x10\n" +
@@ -3814,7 +3896,8 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x0fauto_drained_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\rautoDrainedAt\x12%\n" +
 	"\vleads_swarm\x18\x19 \x01(\bB\x04\x88\xe1\x18\x02R\n" +
 	"leadsSwarm\x12\x1a\n" +
-	"\x05spare\x18\x1a \x01(\bB\x04\x88\xe1\x18\x02R\x05spare\"\xb0\x04\n" +
+	"\x05spare\x18\x1a \x01(\bB\x04\x88\xe1\x18\x02R\x05spare\x126\n" +
+	"\x14movable_memory_bytes\x18\x1b \x01(\x04B\x04\x88\xe1\x18\x02R\x12movableMemoryBytes\"\xb0\x04\n" +
 	"\n" +
 	"Impairment\x128\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\".waypoint.machine.Impairment.CauseR\x05cause\x12\x1b\n" +
@@ -4061,7 +4144,7 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\x06causes\x18\x04 \x03(\v2\x1a.waypoint.deployment.CauseR\x06causes\x12>\n" +
 	"\vpatch_round\x18\xbe\x06 \x01(\v2\x1c.waypoint.machine.PatchRoundR\n" +
 	"patchRound\"\x0e\n" +
-	"\fCheckRequest\"\x85\x02\n" +
+	"\fCheckRequest\"\xf3\x02\n" +
 	"\rCheckResponse\x123\n" +
 	"\bmachines\x18\x01 \x03(\v2\x17.waypoint.machine.CheckR\bmachines\x125\n" +
 	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\x12\x12\n" +
@@ -4069,7 +4152,12 @@ const file_api_machinepb_machine_proto_rawDesc = "" +
 	"\asummary\x18\x04 \x01(\tR\asummary\x12\x1a\n" +
 	"\bsurvives\x18\x05 \x01(\bR\bsurvives\x12!\n" +
 	"\fonly_machine\x18\x06 \x01(\bR\vonlyMachine\x12\x1b\n" +
-	"\tbacked_up\x18\a \x01(\bR\bbackedUp\"1\n" +
+	"\tbacked_up\x18\a \x01(\bR\bbackedUp\x123\n" +
+	"\x12tolerated_failures\x18\b \x01(\rB\x04\x88\xe1\x18\x02R\x11toleratedFailures\x127\n" +
+	"\x05pairs\x18\t \x03(\v2\x1b.waypoint.machine.PairCheckB\x04\x88\xe1\x18\x02R\x05pairs\"^\n" +
+	"\tPairCheck\x12\x1a\n" +
+	"\bmachines\x18\x01 \x03(\tR\bmachines\x125\n" +
+	"\bfindings\x18\x02 \x03(\v2\x19.waypoint.machine.FindingR\bfindings\"1\n" +
 	"\fTrialRequest\x12!\n" +
 	"\brequired\x18\x01 \x03(\tB\x05\x80\xe1\x18\x80\x02R\brequired\"b\n" +
 	"\rTrialResponse\x12\x1a\n" +
@@ -4176,7 +4264,7 @@ func file_api_machinepb_machine_proto_rawDescGZIP() []byte {
 }
 
 var file_api_machinepb_machine_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_api_machinepb_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_api_machinepb_machine_proto_goTypes = []any{
 	(Network)(0),                  // 0: waypoint.machine.Network
 	(Impairment_Cause)(0),         // 1: waypoint.machine.Impairment.Cause
@@ -4214,137 +4302,140 @@ var file_api_machinepb_machine_proto_goTypes = []any{
 	(*ListResponse)(nil),          // 33: waypoint.machine.ListResponse
 	(*CheckRequest)(nil),          // 34: waypoint.machine.CheckRequest
 	(*CheckResponse)(nil),         // 35: waypoint.machine.CheckResponse
-	(*TrialRequest)(nil),          // 36: waypoint.machine.TrialRequest
-	(*TrialResponse)(nil),         // 37: waypoint.machine.TrialResponse
-	(*TrialResult)(nil),           // 38: waypoint.machine.TrialResult
-	(*TrialFinding)(nil),          // 39: waypoint.machine.TrialFinding
-	(*DrainRequest)(nil),          // 40: waypoint.machine.DrainRequest
-	(*DrainResponse)(nil),         // 41: waypoint.machine.DrainResponse
-	(*ResumeRequest)(nil),         // 42: waypoint.machine.ResumeRequest
-	(*ResumeResponse)(nil),        // 43: waypoint.machine.ResumeResponse
-	(*ReportRequest)(nil),         // 44: waypoint.machine.ReportRequest
-	(*ReportResponse)(nil),        // 45: waypoint.machine.ReportResponse
-	(*WatchRequest)(nil),          // 46: waypoint.machine.WatchRequest
-	(*WatchResponse)(nil),         // 47: waypoint.machine.WatchResponse
-	(*Peer)(nil),                  // 48: waypoint.machine.Peer
-	nil,                           // 49: waypoint.machine.Labels.ValuesEntry
-	nil,                           // 50: waypoint.machine.Status.ReleasesEntry
-	nil,                           // 51: waypoint.machine.Status.LabelsEntry
-	nil,                           // 52: waypoint.machine.LabelRequest.SetEntry
-	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
-	(*versionpb.Build)(nil),       // 54: waypoint.version.Build
-	(*copiespb.StoreFacts)(nil),   // 55: waypoint.copies.StoreFacts
-	(*Packages)(nil),              // 56: waypoint.machine.Packages
-	(*apppb.Ref)(nil),             // 57: waypoint.app.Ref
-	(*portpb.Range)(nil),          // 58: waypoint.port.Range
-	(*deploymentpb.Cause)(nil),    // 59: waypoint.deployment.Cause
-	(*PatchRound)(nil),            // 60: waypoint.machine.PatchRound
-	(*copiespb.Volume)(nil),       // 61: waypoint.copies.Volume
-	(*PatchRequest)(nil),          // 62: waypoint.machine.PatchRequest
-	(*RebootRequest)(nil),         // 63: waypoint.machine.RebootRequest
-	(*PatchResponse)(nil),         // 64: waypoint.machine.PatchResponse
-	(*RebootResponse)(nil),        // 65: waypoint.machine.RebootResponse
+	(*PairCheck)(nil),             // 36: waypoint.machine.PairCheck
+	(*TrialRequest)(nil),          // 37: waypoint.machine.TrialRequest
+	(*TrialResponse)(nil),         // 38: waypoint.machine.TrialResponse
+	(*TrialResult)(nil),           // 39: waypoint.machine.TrialResult
+	(*TrialFinding)(nil),          // 40: waypoint.machine.TrialFinding
+	(*DrainRequest)(nil),          // 41: waypoint.machine.DrainRequest
+	(*DrainResponse)(nil),         // 42: waypoint.machine.DrainResponse
+	(*ResumeRequest)(nil),         // 43: waypoint.machine.ResumeRequest
+	(*ResumeResponse)(nil),        // 44: waypoint.machine.ResumeResponse
+	(*ReportRequest)(nil),         // 45: waypoint.machine.ReportRequest
+	(*ReportResponse)(nil),        // 46: waypoint.machine.ReportResponse
+	(*WatchRequest)(nil),          // 47: waypoint.machine.WatchRequest
+	(*WatchResponse)(nil),         // 48: waypoint.machine.WatchResponse
+	(*Peer)(nil),                  // 49: waypoint.machine.Peer
+	nil,                           // 50: waypoint.machine.Labels.ValuesEntry
+	nil,                           // 51: waypoint.machine.Status.ReleasesEntry
+	nil,                           // 52: waypoint.machine.Status.LabelsEntry
+	nil,                           // 53: waypoint.machine.LabelRequest.SetEntry
+	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+	(*versionpb.Build)(nil),       // 55: waypoint.version.Build
+	(*copiespb.StoreFacts)(nil),   // 56: waypoint.copies.StoreFacts
+	(*Packages)(nil),              // 57: waypoint.machine.Packages
+	(*apppb.Ref)(nil),             // 58: waypoint.app.Ref
+	(*portpb.Range)(nil),          // 59: waypoint.port.Range
+	(*deploymentpb.Cause)(nil),    // 60: waypoint.deployment.Cause
+	(*PatchRound)(nil),            // 61: waypoint.machine.PatchRound
+	(*copiespb.Volume)(nil),       // 62: waypoint.copies.Volume
+	(*PatchRequest)(nil),          // 63: waypoint.machine.PatchRequest
+	(*RebootRequest)(nil),         // 64: waypoint.machine.RebootRequest
+	(*PatchResponse)(nil),         // 65: waypoint.machine.PatchResponse
+	(*RebootResponse)(nil),        // 66: waypoint.machine.RebootResponse
 }
 var file_api_machinepb_machine_proto_depIdxs = []int32{
 	10, // 0: waypoint.machine.Machine.facts:type_name -> waypoint.machine.Facts
-	53, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
+	54, // 1: waypoint.machine.Machine.reported_at:type_name -> google.protobuf.Timestamp
 	14, // 2: waypoint.machine.Machine.drain:type_name -> waypoint.machine.Drain
-	53, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
-	53, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
+	54, // 3: waypoint.machine.Machine.created_at:type_name -> google.protobuf.Timestamp
+	54, // 4: waypoint.machine.Machine.down_since:type_name -> google.protobuf.Timestamp
 	9,  // 5: waypoint.machine.Machine.impairment:type_name -> waypoint.machine.Impairment
-	53, // 6: waypoint.machine.Machine.recovered_at:type_name -> google.protobuf.Timestamp
-	53, // 7: waypoint.machine.Machine.auto_drained_at:type_name -> google.protobuf.Timestamp
+	54, // 6: waypoint.machine.Machine.recovered_at:type_name -> google.protobuf.Timestamp
+	54, // 7: waypoint.machine.Machine.auto_drained_at:type_name -> google.protobuf.Timestamp
 	1,  // 8: waypoint.machine.Impairment.cause:type_name -> waypoint.machine.Impairment.Cause
-	53, // 9: waypoint.machine.Impairment.since:type_name -> google.protobuf.Timestamp
-	53, // 10: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
-	54, // 11: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
-	55, // 12: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
+	54, // 9: waypoint.machine.Impairment.since:type_name -> google.protobuf.Timestamp
+	54, // 10: waypoint.machine.Facts.booted_at:type_name -> google.protobuf.Timestamp
+	55, // 11: waypoint.machine.Facts.build:type_name -> waypoint.version.Build
+	56, // 12: waypoint.machine.Facts.store:type_name -> waypoint.copies.StoreFacts
 	12, // 13: waypoint.machine.Facts.incidents:type_name -> waypoint.machine.Incident
 	11, // 14: waypoint.machine.Facts.limits:type_name -> waypoint.machine.Limits
-	56, // 15: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
-	53, // 16: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
+	57, // 15: waypoint.machine.Facts.packages:type_name -> waypoint.machine.Packages
+	54, // 16: waypoint.machine.Incident.at:type_name -> google.protobuf.Timestamp
 	2,  // 17: waypoint.machine.Incident.resource:type_name -> waypoint.machine.Incident.Resource
 	3,  // 18: waypoint.machine.Incident.action:type_name -> waypoint.machine.Incident.Action
-	57, // 19: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
+	58, // 19: waypoint.machine.Incident.app:type_name -> waypoint.app.Ref
 	13, // 20: waypoint.machine.Incident.growth:type_name -> waypoint.machine.Growth
-	53, // 21: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
+	54, // 21: waypoint.machine.Growth.pause_at:type_name -> google.protobuf.Timestamp
 	4,  // 22: waypoint.machine.Drain.reason:type_name -> waypoint.machine.Drain.Reason
 	5,  // 23: waypoint.machine.Drain.phase:type_name -> waypoint.machine.Drain.Phase
-	53, // 24: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
-	53, // 25: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
+	54, // 24: waypoint.machine.Drain.started_at:type_name -> google.protobuf.Timestamp
+	54, // 25: waypoint.machine.Drain.phase_at:type_name -> google.protobuf.Timestamp
 	0,  // 26: waypoint.machine.Settings.network:type_name -> waypoint.machine.Network
 	17, // 27: waypoint.machine.Settings.labels:type_name -> waypoint.machine.Labels
-	58, // 28: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
+	59, // 28: waypoint.machine.Settings.port_ranges:type_name -> waypoint.port.Range
 	16, // 29: waypoint.machine.Settings.release_check:type_name -> waypoint.machine.ReleaseCheck
-	53, // 30: waypoint.machine.ReleaseCheck.due_at:type_name -> google.protobuf.Timestamp
-	49, // 31: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
+	54, // 30: waypoint.machine.ReleaseCheck.due_at:type_name -> google.protobuf.Timestamp
+	50, // 31: waypoint.machine.Labels.values:type_name -> waypoint.machine.Labels.ValuesEntry
 	8,  // 32: waypoint.machine.Status.machine:type_name -> waypoint.machine.Machine
-	50, // 33: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
+	51, // 33: waypoint.machine.Status.releases:type_name -> waypoint.machine.Status.ReleasesEntry
 	19, // 34: waypoint.machine.Status.workloads:type_name -> waypoint.machine.Workload
-	51, // 35: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
-	57, // 36: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
+	52, // 35: waypoint.machine.Status.labels:type_name -> waypoint.machine.Status.LabelsEntry
+	58, // 36: waypoint.machine.Workload.app:type_name -> waypoint.app.Ref
 	6,  // 37: waypoint.machine.Workload.if_off:type_name -> waypoint.machine.Workload.Outcome
 	7,  // 38: waypoint.machine.Finding.effect:type_name -> waypoint.machine.Finding.Effect
-	57, // 39: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
+	58, // 39: waypoint.machine.Finding.app:type_name -> waypoint.app.Ref
 	20, // 40: waypoint.machine.Check.findings:type_name -> waypoint.machine.Finding
 	15, // 41: waypoint.machine.GetSettingsResponse.settings:type_name -> waypoint.machine.Settings
 	0,  // 42: waypoint.machine.SetSettingsRequest.network:type_name -> waypoint.machine.Network
 	15, // 43: waypoint.machine.SetSettingsResponse.settings:type_name -> waypoint.machine.Settings
 	8,  // 44: waypoint.machine.RegisterRequest.machine:type_name -> waypoint.machine.Machine
 	8,  // 45: waypoint.machine.RegisterResponse.machine:type_name -> waypoint.machine.Machine
-	52, // 46: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
+	53, // 46: waypoint.machine.LabelRequest.set:type_name -> waypoint.machine.LabelRequest.SetEntry
 	17, // 47: waypoint.machine.LabelResponse.labels:type_name -> waypoint.machine.Labels
 	18, // 48: waypoint.machine.ListResponse.machines:type_name -> waypoint.machine.Status
 	15, // 49: waypoint.machine.ListResponse.settings:type_name -> waypoint.machine.Settings
 	35, // 50: waypoint.machine.ListResponse.check:type_name -> waypoint.machine.CheckResponse
-	59, // 51: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
-	60, // 52: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
+	60, // 51: waypoint.machine.ListResponse.causes:type_name -> waypoint.deployment.Cause
+	61, // 52: waypoint.machine.ListResponse.patch_round:type_name -> waypoint.machine.PatchRound
 	21, // 53: waypoint.machine.CheckResponse.machines:type_name -> waypoint.machine.Check
 	20, // 54: waypoint.machine.CheckResponse.findings:type_name -> waypoint.machine.Finding
-	38, // 55: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
-	39, // 56: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
-	39, // 57: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
-	4,  // 58: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
-	8,  // 59: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
-	8,  // 60: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
-	10, // 61: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
-	8,  // 62: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
-	15, // 63: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
-	48, // 64: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
-	61, // 65: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
-	22, // 66: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
-	24, // 67: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
-	26, // 68: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
-	28, // 69: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
-	30, // 70: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
-	32, // 71: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
-	34, // 72: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
-	36, // 73: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
-	40, // 74: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
-	42, // 75: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
-	62, // 76: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
-	63, // 77: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
-	44, // 78: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
-	46, // 79: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
-	23, // 80: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
-	25, // 81: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
-	27, // 82: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
-	29, // 83: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
-	31, // 84: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
-	33, // 85: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
-	35, // 86: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
-	37, // 87: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
-	41, // 88: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
-	43, // 89: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
-	64, // 90: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
-	65, // 91: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
-	45, // 92: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
-	47, // 93: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
-	80, // [80:94] is the sub-list for method output_type
-	66, // [66:80] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	36, // 55: waypoint.machine.CheckResponse.pairs:type_name -> waypoint.machine.PairCheck
+	20, // 56: waypoint.machine.PairCheck.findings:type_name -> waypoint.machine.Finding
+	39, // 57: waypoint.machine.TrialResponse.result:type_name -> waypoint.machine.TrialResult
+	40, // 58: waypoint.machine.TrialResult.failures:type_name -> waypoint.machine.TrialFinding
+	40, // 59: waypoint.machine.TrialResult.skipped:type_name -> waypoint.machine.TrialFinding
+	4,  // 60: waypoint.machine.DrainRequest.reason:type_name -> waypoint.machine.Drain.Reason
+	8,  // 61: waypoint.machine.DrainResponse.machine:type_name -> waypoint.machine.Machine
+	8,  // 62: waypoint.machine.ResumeResponse.machine:type_name -> waypoint.machine.Machine
+	10, // 63: waypoint.machine.ReportRequest.facts:type_name -> waypoint.machine.Facts
+	8,  // 64: waypoint.machine.WatchResponse.machine:type_name -> waypoint.machine.Machine
+	15, // 65: waypoint.machine.WatchResponse.settings:type_name -> waypoint.machine.Settings
+	49, // 66: waypoint.machine.WatchResponse.peers:type_name -> waypoint.machine.Peer
+	62, // 67: waypoint.machine.WatchResponse.volumes:type_name -> waypoint.copies.Volume
+	22, // 68: waypoint.machine.MachineService.GetSettings:input_type -> waypoint.machine.GetSettingsRequest
+	24, // 69: waypoint.machine.MachineService.SetSettings:input_type -> waypoint.machine.SetSettingsRequest
+	26, // 70: waypoint.machine.MachineService.Register:input_type -> waypoint.machine.RegisterRequest
+	28, // 71: waypoint.machine.MachineService.Remove:input_type -> waypoint.machine.RemoveRequest
+	30, // 72: waypoint.machine.MachineService.Label:input_type -> waypoint.machine.LabelRequest
+	32, // 73: waypoint.machine.MachineService.List:input_type -> waypoint.machine.ListRequest
+	34, // 74: waypoint.machine.MachineService.Check:input_type -> waypoint.machine.CheckRequest
+	37, // 75: waypoint.machine.MachineService.Trial:input_type -> waypoint.machine.TrialRequest
+	41, // 76: waypoint.machine.MachineService.Drain:input_type -> waypoint.machine.DrainRequest
+	43, // 77: waypoint.machine.MachineService.Resume:input_type -> waypoint.machine.ResumeRequest
+	63, // 78: waypoint.machine.MachineService.Patch:input_type -> waypoint.machine.PatchRequest
+	64, // 79: waypoint.machine.MachineService.Reboot:input_type -> waypoint.machine.RebootRequest
+	45, // 80: waypoint.machine.MachineService.Report:input_type -> waypoint.machine.ReportRequest
+	47, // 81: waypoint.machine.MachineService.Watch:input_type -> waypoint.machine.WatchRequest
+	23, // 82: waypoint.machine.MachineService.GetSettings:output_type -> waypoint.machine.GetSettingsResponse
+	25, // 83: waypoint.machine.MachineService.SetSettings:output_type -> waypoint.machine.SetSettingsResponse
+	27, // 84: waypoint.machine.MachineService.Register:output_type -> waypoint.machine.RegisterResponse
+	29, // 85: waypoint.machine.MachineService.Remove:output_type -> waypoint.machine.RemoveResponse
+	31, // 86: waypoint.machine.MachineService.Label:output_type -> waypoint.machine.LabelResponse
+	33, // 87: waypoint.machine.MachineService.List:output_type -> waypoint.machine.ListResponse
+	35, // 88: waypoint.machine.MachineService.Check:output_type -> waypoint.machine.CheckResponse
+	38, // 89: waypoint.machine.MachineService.Trial:output_type -> waypoint.machine.TrialResponse
+	42, // 90: waypoint.machine.MachineService.Drain:output_type -> waypoint.machine.DrainResponse
+	44, // 91: waypoint.machine.MachineService.Resume:output_type -> waypoint.machine.ResumeResponse
+	65, // 92: waypoint.machine.MachineService.Patch:output_type -> waypoint.machine.PatchResponse
+	66, // 93: waypoint.machine.MachineService.Reboot:output_type -> waypoint.machine.RebootResponse
+	46, // 94: waypoint.machine.MachineService.Report:output_type -> waypoint.machine.ReportResponse
+	48, // 95: waypoint.machine.MachineService.Watch:output_type -> waypoint.machine.WatchResponse
+	82, // [82:96] is the sub-list for method output_type
+	68, // [68:82] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_api_machinepb_machine_proto_init() }
@@ -4361,7 +4452,7 @@ func file_api_machinepb_machine_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_machinepb_machine_proto_rawDesc), len(file_api_machinepb_machine_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -17,6 +17,10 @@ const (
 	KeyRole = "role" // RoleManager or RoleWorker
 )
 
+// LabelZone is the key of the label that machines share if they may fail together. Copies of volumes, members of
+// databases and instances are spread over its values.
+const LabelZone = "zone"
+
 // These are the roles of machines in the swarm. A machine outside of a swarm counts as a manager.
 const (
 	RoleManager = "manager"
