@@ -67,6 +67,36 @@ func TestADeadNodeIsReplacedByOneOfTheSameName(t *testing.T) {
 	lead.apply("after")
 }
 
+func TestARemovalRightAfterTheCrashOfAnotherVoterIsRefused(t *testing.T) {
+	t.Parallel()
+	lead, rest := leader(t, three(t))
+	rest[0].crash()
+
+	// A new leader refuses only for the time being, and the removal then asks again.
+	if err := lead.remove(rest[1].Self.GetId(), false); !errs.Is(err, errs.Conflict) {
+		t.Errorf("the removal of the second of three voters = %v, want a conflict", err)
+	}
+	lead.apply("after")
+}
+
+func TestASuccessorGetsTheVoteOfADeadNodeThatIsStillAMember(t *testing.T) {
+	t.Parallel()
+	lead, rest := leader(t, three(t))
+	dead, alive := rest[0], rest[1]
+	dead.crash()
+	fresh := lead.join("d")
+
+	wait.For(t, patience, "the successor to vote instead of the dead node", func() bool {
+		votes := map[string]bool{}
+		for _, p := range lead.Membership.Roster.Members() {
+			votes[p.GetNode().GetId()] = p.GetSuffrage() == "voter"
+		}
+		return votes[fresh.Self.GetId()] && !votes[dead.Self.GetId()]
+	})
+	alive.crash()
+	lead.apply("after the second failure")
+}
+
 // The snapshot, with which a node starts, has members that were replaced while the node still ran.
 func TestTheMembersOfTheLastRunCountUntilTheStateHasCaughtUp(t *testing.T) {
 	t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"waypoint/cluster/gossip"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/task"
 	"waypoint/protocol"
 )
 
@@ -26,6 +27,8 @@ const (
 	// changeLimit bounds how long Raft may take to begin a change of its
 	// configuration.
 	changeLimit = 5 * time.Second
+	// askLimit bounds how long a removal waits for the remaining voters to answer.
+	askLimit = 2 * time.Second
 )
 
 // reconciler is the leader task that brings Raft's configuration in line with the
@@ -201,6 +204,9 @@ func (r *reconciler) changeVotes(tx *state.Tx, servers map[string]raft.Server, n
 	case demote:
 		r.cfg.Logger.Info("demoting node, because two voters tolerate no failure", "node", id, "name", name)
 		return true, awaitChange("demote node "+id, r.replica.Raft.DemoteVoter(raft.ServerID(id), 0, changeLimit))
+	case demoteDead:
+		r.cfg.Logger.Info("demoting a dead node, whose vote only raises the quorum", "node", id, "name", name)
+		return true, awaitChange("demote node "+id, r.replica.Raft.DemoteVoter(raft.ServerID(id), 0, changeLimit))
 	case transferLeadership:
 		r.cfg.Logger.Info("handing the only vote over", "node", id, "name", name)
 		return true, r.cfg.Consensus.TransferLeadershipTo(id)
@@ -216,6 +222,9 @@ func (r *reconciler) describe(tx *state.Tx, s raft.Server, now time.Time) candid
 		return c
 	}
 	c.healthy = r.isHealthy(c.id, now)
+	if since, isGone := r.goneSince[c.id]; isGone {
+		c.dead = now.Sub(since) >= r.cfg.Tuning.LostGrace
+	}
 	c.drained = node.GetDrainedAt() != nil
 	if since, ok := r.healthySince[c.id]; ok {
 		contact, _ := r.replica.Transport.Contact(s.ID)
@@ -296,7 +305,7 @@ func (r *reconciler) removeDead(
 ) error {
 	reachable := func(id string) bool { return r.cfg.reachable(id, now) }
 	for id, s := range servers {
-		if id == r.cfg.Self.GetId() || members[id] != nil || !quorumWithout(s, servers, reachable) {
+		if id == r.cfg.Self.GetId() || members[id] != nil || !quorumWithout(s, servers, r.cfg.askVoters(ctx, id)) {
 			continue
 		}
 		r.cfg.Logger.Info("removing a server that is not a member", "node", id)
@@ -356,7 +365,7 @@ func (r *reconciler) handleRemove(ctx context.Context, req *removeRequest) {
 // remove removes a node first from Raft, so that its vote does not count any more
 // when the others stop talking to it, and then from the members.
 func (r *reconciler) remove(ctx context.Context, req *removeRequest) (uint64, error) {
-	if err := r.removal.check(req.RemoveNodeRequest, time.Now()); err != nil {
+	if err := r.removal.check(ctx, req.RemoveNodeRequest); err != nil {
 		return 0, err
 	}
 	id := req.GetNodeId()
@@ -383,6 +392,30 @@ func (r *reconciler) remove(ctx context.Context, req *removeRequest) (uint64, er
 // reachable reports whether a voter counts as up, because it is this node or is in contact with this node.
 func (c *Config) reachable(id string, now time.Time) bool {
 	return id == c.Self.GetId() || c.Consensus.Replica.InContact(id, now)
+}
+
+// askVoters waits until the voters beside one have answered a new heartbeat, or have had the time for that. It returns
+// a function that reports whether a voter has. An earlier answer may be from a server that has died since.
+func (c *Config) askVoters(ctx context.Context, except string) (hasAnswered func(id string) bool) {
+	replica := c.Consensus.Replica
+	askedAt := time.Now()
+	hasAnswered = func(id string) bool {
+		contact, _ := replica.Transport.Contact(raft.ServerID(id)) // A server that has never answered has the zero time.
+		return id == c.Self.GetId() || contact.At.After(askedAt)
+	}
+	isAwaited := func(s raft.Server) bool {
+		id := string(s.ID)
+		return s.Suffrage == raft.Voter && id != except && c.reachable(id, askedAt) && !hasAnswered(id)
+	}
+
+	// Raft sends a heartbeat at least five times within its timeout.
+	const looks = 20
+	ctx, cancel := context.WithTimeout(ctx, min(replica.ContactWindow(), askLimit))
+	defer cancel()
+	for ctx.Err() == nil && slices.ContainsFunc(replica.Servers(), isAwaited) {
+		_ = task.Sleep(ctx, replica.Heartbeat/looks) // The loop checks ctx.
+	}
+	return hasAnswered
 }
 
 // quorumWithout reports whether the others are a quorum without this server.

@@ -80,7 +80,7 @@ func (r *Removal) RemoveAsLeader(ctx context.Context, req *nodepb.RemoveNodeRequ
 		return 0, errs.New(errs.Unavailable, "this node does not lead")
 	}
 	if req.GetNodeId() == r.cfg.Self.GetId() {
-		return 0, r.transferLeadership(req)
+		return 0, r.transferLeadership(ctx, req)
 	}
 	request := &removeRequest{RemoveNodeRequest: req, done: make(chan struct{})}
 	select {
@@ -99,8 +99,8 @@ func (r *Removal) RemoveAsLeader(ctx context.Context, req *nodepb.RemoveNodeRequ
 }
 
 // transferLeadership makes another node the leader, so that it can remove this node.
-func (r *Removal) transferLeadership(req *nodepb.RemoveNodeRequest) error {
-	if err := r.check(req, time.Now()); err != nil {
+func (r *Removal) transferLeadership(ctx context.Context, req *nodepb.RemoveNodeRequest) error {
+	if err := r.check(ctx, req); err != nil {
 		return err
 	}
 	if err := r.cfg.Consensus.TransferLeadership(); err != nil {
@@ -111,14 +111,15 @@ func (r *Removal) transferLeadership(req *nodepb.RemoveNodeRequest) error {
 
 // check refuses a removal that would leave no quorum. On a new leader, which has not been in
 // contact with all voters yet, the refusal is temporary.
-func (r *Removal) check(req *nodepb.RemoveNodeRequest, now time.Time) error {
+func (r *Removal) check(ctx context.Context, req *nodepb.RemoveNodeRequest) error {
 	replica := r.cfg.Consensus.Replica
 	servers := serversByID(replica)
 	s, configured := servers[req.GetNodeId()]
 	if !configured || s.Suffrage != raft.Voter {
 		return nil
 	}
-	voters, up := votersWithout(s, servers, func(id string) bool { return r.cfg.reachable(id, now) })
+	now := time.Now()
+	voters, up := votersWithout(s, servers, r.cfg.askVoters(ctx, req.GetNodeId()))
 	need := consensus.Majority(voters)
 	term := r.cfg.Consensus.Leading()
 	switch {

@@ -8,6 +8,7 @@ type candidate struct {
 	votes   bool
 	healthy bool // it responds, and has nearly all of the log
 	ready   bool // it has no vote, and has been healthy for long enough to get one
+	dead    bool // both gossip and Raft have missed it for a while
 
 	drained        bool // the server is about to stop
 	machineDrained bool // its machine has a drain, which reaches the server last
@@ -21,6 +22,7 @@ const (
 	keepVotes voteAction = iota
 	promote
 	demote
+	demoteDead
 	transferLeadership
 )
 
@@ -33,7 +35,8 @@ type voteChange struct {
 // nextVoteChange decides who votes. Unless avoidTwo is set, that is every server.
 //
 // Two voters stop when either of them fails, so with avoidTwo a cluster only passes through that number: between one
-// voter and three, and when the only vote moves to another server. Three or more voters keep their votes, dead or alive.
+// voter and three, and when the only vote moves to another server. A dead voter keeps its vote, with which
+// it could restore a quorum, unless the cluster is certain to bear more failures without that.
 func nextVoteChange(leader candidate, others []candidate, avoidTwo bool) voteChange {
 	var voters, ready []candidate
 	for _, c := range others {
@@ -43,6 +46,14 @@ func nextVoteChange(leader candidate, others []candidate, avoidTwo bool) voteCha
 			ready = append(ready, c)
 		}
 	}
+
+	// A successor's vote beside that of a dead server would raise the quorum. So does the last of an even number of votes.
+	total := 1 + len(voters)
+	dead := slices.IndexFunc(voters, func(c candidate) bool { return c.dead })
+	if dead >= 0 && total >= 3 && (len(ready) > 0 || total%2 == 0) {
+		return voteChange{demoteDead, voters[dead].id}
+	}
+
 	reachesThree := 1+len(voters)+len(ready) >= 3
 	isNearlyReady := func(c candidate) bool { return !c.votes && c.healthy }
 	switch {

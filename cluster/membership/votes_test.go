@@ -97,3 +97,23 @@ func TestTheOnlyVoteStaysUnlessItHasToMove(t *testing.T) {
 		}
 	}
 }
+
+// The servers beside the leader are Voters, Dead voters, or Ready for a vote.
+func TestADeadServerLosesItsVoteOnlyIfThatMakesTheClusterSafer(t *testing.T) {
+	t.Parallel()
+	for servers, want := range map[string]voteChange{
+		"VD": {}, "VVVD": {}, "VVDD": {},
+		"VDR": {demoteDead, "1"}, "VVD": {demoteDead, "2"}, "VVVDR": {demoteDead, "3"},
+		"VR": {promote, "1"}, "VVR": {promote, "2"},
+	} {
+		var others []candidate
+		for i, kind := range servers {
+			others = append(others, candidate{
+				id: strconv.Itoa(i), votes: kind != 'R', healthy: kind != 'D', ready: kind == 'R', dead: kind == 'D',
+			})
+		}
+		if got := nextVoteChange(candidate{votes: true, healthy: true}, others, true); got != want {
+			t.Errorf("with the servers %s, the change is %+v, want %+v", servers, got, want)
+		}
+	}
+}
