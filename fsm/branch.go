@@ -76,20 +76,40 @@ func branchAfterUpdate(o *op, u *updatepb.Update, last updatepb.Step) {
 	lacksVolume := slices.ContainsFunc(present.GetVolumes(), func(v *checkpointpb.Volume) bool { return v.GetFailure() != "" })
 	lacksDatabase := slices.ContainsFunc(present.GetDatabases(), func(db *checkpointpb.Database) bool { return db.GetFailure() != "" })
 	isAbandoned := last == updatepb.Step_STEP_FAIL && present != nil
-	if last == updatepb.Step_STEP_COMMIT || isAbandoned || lacksVolume || lacksDatabase {
-		branchInPlace(o, o.Job(u.GetId()))
+	isCommitted := last == updatepb.Step_STEP_COMMIT
+	job := o.Job(u.GetId())
+	b := branchInPlace(o, job)
+	if b == nil || (!isCommitted && !isAbandoned && !lacksVolume && !lacksDatabase) {
+		return
 	}
+
+	// After a failure, a part has either the source's data or its former data. Both descend from the source, unless
+	// another restore has left it behind in between.
+	project := job.GetSpec().GetProject()
+	if !isCommitted && o.active(nodeVersion10) && hasBranchedSinceSource(o.Project(project), b) {
+		b.SourceId, b.SourceAt = "", nil
+	}
+	addBranch(o, project, b)
 }
 
-// branchInPlace is called when a job that restores in place, or rolls data back, can no longer be reverted.
-func branchInPlace(o *op, job *jobpb.Job) {
+// hasBranchedSinceSource reports whether one of the parts of a new branch was restored after the time of its source.
+func hasBranchedSinceSource(project *projectpb.Project, next *projectpb.Branch) bool {
+	return slices.ContainsFunc(project.BranchesOf(next.GetWorkspace()), func(b *projectpb.Branch) bool {
+		hasVolume := slices.ContainsFunc(b.GetVolumes(), func(name string) bool { return slices.Contains(next.GetVolumes(), name) })
+		hasDatabase := slices.ContainsFunc(b.GetDatabases(), func(name string) bool { return slices.Contains(next.GetDatabases(), name) })
+		return (hasVolume || hasDatabase) && b.GetCreatedAt().AsTime().After(next.GetSourceAt().AsTime())
+	})
+}
+
+// branchInPlace returns the branch of a job that restores in place, or rolls data back, and nil for other jobs.
+func branchInPlace(o *op, job *jobpb.Job) *projectpb.Branch {
 	spec := job.GetSpec()
 	if !spec.RollsBackData() {
-		return
+		return nil
 	}
 	c := state.RestoreSource(o.Tx, spec)
 	if c == nil {
-		return
+		return nil
 	}
 	b := branchTo(c, spec.GetWorkspace(), job.GetId())
 	if spec.GetCheckpoint().GetPoint() != nil {
@@ -109,7 +129,7 @@ func branchInPlace(o *op, job *jobpb.Job) {
 			}
 		}
 	}
-	addBranch(o, spec.GetProject(), b)
+	return b
 }
 
 // timeInArchive returns the time in the history for which a time in the archive of a database stands. A restored database
@@ -175,8 +195,11 @@ func branchToSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) {
 
 // branchAfterRecreate records the return of a deleted part, which has no step but its job's end.
 func branchAfterRecreate(o *op, job *jobpb.Job) {
-	if job.GetState() == jobpb.State_STATE_SUCCEEDED {
-		branchInPlace(o, job)
+	if job.GetState() != jobpb.State_STATE_SUCCEEDED {
+		return
+	}
+	if b := branchInPlace(o, job); b != nil {
+		addBranch(o, job.GetSpec().GetProject(), b)
 	}
 }
 

@@ -137,8 +137,8 @@ func TestWhichBranchesARestoreRecords(t *testing.T) {
 			s.volume(failed)
 			work := &jobpb.CheckpointWork{Id: "failed", Restore: &jobpb.RestoreWork{Volume: "data"}}
 
-			branchInPlace(s.op, s.job("r", opRollback, &jobpb.Spec{Checkpoint: work}))
-			s.want("the branch has a source", s.branches()[0].GetSourceAt() != nil, false)
+			b := branchInPlace(s.op, s.job("r", opRollback, &jobpb.Spec{Checkpoint: work}))
+			s.want("the branch has no source", b != nil && b.GetSourceAt() == nil, true)
 		},
 		"a branch without a job has made no database": func(s scene) {
 			addBranch(s.op, "shop", &projectpb.Branch{Workspace: "default"})

@@ -12,6 +12,7 @@ import (
 	"waypoint/api/commandpb"
 	"waypoint/api/copiespb"
 	"waypoint/api/jobpb"
+	"waypoint/api/projectpb"
 	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
@@ -232,5 +233,27 @@ func TestATokenForOtherWorkspacesOrProjectsRestoresAndCopiesNothing(t *testing.T
 		if !isAccepted(userToken, spec) {
 			t.Errorf("an admin cannot run the job %q", name)
 		}
+	}
+}
+
+func TestDataOfAnAbandonedRevertDescendsFromItsSourceUnlessARestoreLiesBetween(t *testing.T) {
+	a := newArchivist(withoutTwin{t}, false)
+	a.keepOnMachines("older", backuppb.Reason_REASON_REQUEST)
+	a.pass(time.Minute)
+	a.keepOnMachines("newer", backuppb.Reason_REASON_REQUEST)
+	abandon := func(job, backup string) *projectpb.Branch {
+		a.beginGoingBack(job, goBackTo(backup, &jobpb.RestoreWork{}))
+		a.failJob(job)
+		a.ok(a.do(&commandpb.JobCancel{Id: a.heldBy().GetJobId(), Force: true}))
+
+		branches := a.store.Read().Project("shop").BranchesOf("default")
+		return branches[len(branches)-1]
+	}
+
+	if b := abandon("first", "older"); b.GetSourceId() != "older" {
+		t.Errorf("the first branch is %v, want it to begin at its backup", b)
+	}
+	if b := abandon("second", "newer"); b.GetSourceId() != "" || b.GetSourceAt() != nil {
+		t.Errorf("the second branch is %v, want no source, because its former data may lack the writes of its backup", b)
 	}
 }
