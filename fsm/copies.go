@@ -91,6 +91,9 @@ func copiesConfirmers(o *op, c *commandpb.CopiesConfirmers) (*commandpb.Result, 
 	if err != nil {
 		return nil, err
 	}
+	if c.GetRequest().GetAcks() != 0 && !o.active(nodeVersion10) {
+		return nil, errs.New(errs.Invalid, "no volume waits for several copies until the upgrade is finalized")
+	}
 	if err := handover.SetConfirmers(v, machine, c.GetRequest()); err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 		return nil, errs.New(errs.Conflict,
 			"database %s is being destroyed: finish that with \"waypoint database destroy %[1]s\"", old.Name())
 	}
-	if err := cmp.Or(checkKnowsRename(old, given), checkStillDispensable(o, old)); err != nil {
+	if err := cmp.Or(checkKnowsRename(old, given), checkStillDispensable(o, old), checkKnowsMembers(o, old)); err != nil {
 		return nil, err
 	}
 	row := proto.CloneOf(old)
@@ -83,6 +83,18 @@ func databaseApply(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error)
 	deployment.Instances = uint32(len(row.GetSpec().GetPlacement().GetMembers()))
 	state.Put(o.WriteTx, deployment)
 	return done(row.GetId()), nil
+}
+
+// checkKnowsMembers refuses the job of a runner whose proxies would know only the first three members of a database.
+func checkKnowsMembers(o *op, db *databasepb.Database) error {
+	placement := db.GetSpec().GetPlacement()
+	hasLaterMembers := placement.GetSyncReplicas() > 1 || len(placement.GetVacated()) > 0
+	runner := o.Runner(o.caller.job.GetRunnerId())
+	if !hasLaterMembers || runner == nil || state.HasRelease(runner, "0.8") {
+		return nil
+	}
+	return errs.New(errs.Conflict, "database %s has members that the runner on %s is too old for: "+
+		`run "waypoint machine upgrade"`, db.Name(), runner.GetHost())
 }
 
 func databaseCreate(o *op, c *commandpb.DatabaseApply) (*commandpb.Result, error) {

@@ -124,10 +124,27 @@ func endsWithBoot(reason machinepb.Drain_Reason) bool {
 // takeDrainLock refuses the command while another machine has a drain. With force, it drops a drain that may never
 // end: that of a machine which is down or resuming, and one that no admin has asked for.
 func takeDrainLock(o *op, c *commandpb.MachineDrain) error {
-	holder := o.MachineWithDrain()
-	if holder == nil || holder.GetName() == c.GetName() {
-		return nil
+	for _, holder := range o.MachinesWithDrains() {
+		// checkAutomaticDrain has found that the cluster can spare both machines.
+		mayShare := c.GetReason() == forImpaired && holder.GetDrain().GetPhase() != resuming
+		if holder.GetName() == c.GetName() || mayShare || continuesDrain(o, c) {
+			continue
+		}
+		if err := takeLockFrom(o, c, holder); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// continuesDrain reports whether a command is about the machine that has the planned drain, whatever else has failed.
+func continuesDrain(o *op, c *commandpb.MachineDrain) bool {
+	drain := o.Machine(c.GetName()).GetDrain()
+	return drain != nil && !drain.IsAutomatic() && drain.GetPhase() != resuming
+}
+
+// takeLockFrom is takeDrainLock for one other machine.
+func takeLockFrom(o *op, c *commandpb.MachineDrain, holder *machinepb.Machine) error {
 	name := holder.GetName()
 	drain := holder.GetDrain()
 	down := o.MachineRunner(name) == nil
@@ -315,22 +332,22 @@ func machineProgress(o *op, c *commandpb.MachineProgress) (*commandpb.Result, er
 	return done(row.GetName()), nil
 }
 
-// recoverDrain ends the drain in a state from which the cluster is recovered on one server. That server's machine
+// recoverDrain ends the drains in a state from which the cluster is recovered on one server. That server's machine
 // must carry all work now, and no machine may reboot because an old state says so.
 func recoverDrain(o *op, server string) {
-	machine := o.MachineWithDrain()
-	drain := machine.GetDrain()
-	switch {
-	case machine == nil:
-	case machine.GetServer() == server:
-		resume(o, machine)
-	case drain.GetReason() == forManual && drain.GetPhase() != resuming:
-	case drain.GetStays():
-		row := proto.CloneOf(machine)
-		row.Drain.Reason = forManual
-		row.Drain.Stays = false
-		state.Put(o.WriteTx, row)
-	default:
-		dropDrain(o, machine)
+	for _, machine := range o.MachinesWithDrains() {
+		drain := machine.GetDrain()
+		switch {
+		case machine.GetServer() == server:
+			resume(o, machine)
+		case drain.GetReason() == forManual && drain.GetPhase() != resuming:
+		case drain.GetStays():
+			row := proto.CloneOf(machine)
+			row.Drain.Reason = forManual
+			row.Drain.Stays = false
+			state.Put(o.WriteTx, row)
+		default:
+			dropDrain(o, machine)
+		}
 	}
 }

@@ -20,12 +20,15 @@ func noteMemory(o *op, row *machinepb.Machine, instances map[string]uint64) {
 	if !o.active(nodeVersion6) {
 		return
 	}
-	row.PlannedMemoryBytes = 0
+	row.PlannedMemoryBytes, row.MovableMemoryBytes = 0, 0
 	largest := map[string]uint64{}
 	for _, id := range slices.Sorted(maps.Keys(instances)) {
 		d := o.Deployment(o.Instance(id).GetDeploymentId())
+		used := min(instances[id], row.GetFacts().GetMemoryBytes())
+		if state.MovesMemory(d) && o.active(nodeVersion10) {
+			row.MovableMemoryBytes += used
+		}
 		if state.PlansMemory(d) {
-			used := min(instances[id], row.GetFacts().GetMemoryBytes())
 			row.PlannedMemoryBytes += used
 			largest[d.GetId()] = max(largest[d.GetId()], used)
 		}

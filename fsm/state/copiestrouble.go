@@ -169,7 +169,7 @@ func lagging(v *copiespb.Volume, world handover.World) (troubles []Trouble) {
 	var copies []string
 	for _, h := range v.GetHolders() {
 		name := h.GetMachine()
-		if name == writer || h.GetLeaving() {
+		if name == writer || h.GetLeaving() || v.IsSurplus(name) {
 			continue
 		}
 		copies = append(copies, name)

@@ -13,11 +13,12 @@ import (
 
 // CopiesWorld returns what the decisions about the volumes with copies of a workspace depend on.
 func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.World {
-	holds, writes := map[string]int{}, map[string]int{}
+	holds, writes, arriving := map[string]int{}, map[string]int{}, map[string]int64{}
 	for v := range tx.tables.copies.ascend(tx, primary, nil) {
 		writes[handover.Home(v)]++
 		for _, h := range v.GetHolders() {
 			holds[h.GetMachine()]++
+			arriving[h.GetMachine()] += handover.Arriving(v, h)
 		}
 	}
 	world := tx.worldWithoutLoads(project, workspace, now)
@@ -26,6 +27,9 @@ func (tx *Tx) CopiesWorld(project, workspace string, now time.Time) handover.Wor
 		m := &world.Machines[i]
 		m.Holds = holds[m.Name]
 		m.Writes = writes[m.Name]
+		if !world.BeforeVersion10 {
+			m.Store = m.Store.Less(arriving[m.Name])
+		}
 	}
 	return world
 }
@@ -36,6 +40,7 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 	world.BeforeVersion6 = tx.Meta().NodeVersion < 6
 	world.BeforeVersion7 = tx.Meta().NodeVersion < 7
 	world.BeforeVersion10 = tx.Meta().NodeVersion < 10
+	world.ToleratesTwo = tx.ToleratedFailures() >= 2
 	world.Placement = map[string][]string{}
 	for _, m := range tx.Machines() {
 		name := m.GetName()
@@ -45,6 +50,8 @@ func (tx *Tx) worldWithoutLoads(project, workspace string, now time.Time) handov
 			Storable:  len(store.GetKey()) > 0 && store.GetUnsupported() == "",
 			Down:      !status.Reachable,
 			Lost:      status.Lost,
+			GivenUp:   tx.IsGivenUp(m, now),
+			Zone:      tx.ZoneOf(name),
 			Emptied:   status.Evacuating,
 			Working:   status.Schedulable && tx.MachineRunner(name) != nil,
 			Spare:     m.GetSpare(),

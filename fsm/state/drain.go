@@ -28,10 +28,11 @@ func (tx *Tx) DelayingDrain(host string) (jobs []*jobpb.Job) {
 
 // DrainingDataHost returns the machine that has data of a workspace and whose containers are leaving it, or "".
 func (tx *Tx) DrainingDataHost(ref WorkspaceRef) string {
-	m := tx.MachineWithDrain()
-	isLeaving := m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINING && tx.MachineStatus(m.GetName()).Evacuating
-	if isLeaving && tx.hasDataOn(ref, m.GetName()) {
-		return m.GetName()
+	for _, m := range tx.MachinesWithDrains() {
+		isLeaving := m.GetDrain().GetPhase() == machinepb.Drain_PHASE_DRAINING && StatusOf(m).Evacuating
+		if isLeaving && tx.hasDataOn(ref, m.GetName()) {
+			return m.GetName()
+		}
 	}
 	return ""
 }
@@ -69,6 +70,16 @@ func (tx *Tx) Replaced(instance *deploymentpb.Instance) bool {
 
 // MachineJobs lists the jobs about machines, oldest first.
 func (tx *Tx) MachineJobs() []*jobpb.Job { return tx.jobsWithoutProject((*jobpb.Spec).AboutMachine) }
+
+// PassesLead reports whether a job is making a machine the leader of the swarm.
+func (tx *Tx) PassesLead() bool {
+	for job := range tx.Operations(&jobpb.Spec{Operation: jobpb.Operation_OPERATION_MACHINE}, jobpb.State_STATE_RUNNING) {
+		if job.GetSpec().GetMachine().GetAction() == jobpb.MachineWork_ACTION_LEAD {
+			return true
+		}
+	}
+	return false
+}
 
 // Evacuates reports whether the leader starts the apps of lost machines elsewhere.
 func (tx *Tx) Evacuates() bool {

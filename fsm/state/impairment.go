@@ -28,7 +28,6 @@ func (tx *Tx) MayDrainAutomatically(m *machinepb.Machine) bool {
 
 // AutomaticDrainObstacle says why an impaired machine is not drained automatically, or returns "".
 func (tx *Tx) AutomaticDrainObstacle(m *machinepb.Machine) string {
-	holder := tx.MachineWithDrain()
 	switch {
 	case tx.MachineSettings().GetAutomaticDrainsOff():
 		return "automatic drains are off"
@@ -36,18 +35,32 @@ func (tx *Tx) AutomaticDrainObstacle(m *machinepb.Machine) string {
 		return "an admin has resumed it"
 	case !tx.HasMajorityWithout(m):
 		return "too few healthy machines would be left"
-	case holder != nil && holder.GetDrain().GetPhase() != machinepb.Drain_PHASE_RESUMING:
-		return "machine " + holder.GetName() + " is drained"
+	}
+
+	// Five machines can spare a second one, so that maintenance keeps no site on a machine that has failed.
+	isDrained := func(other *machinepb.Machine) bool {
+		return other.GetDrain() != nil && other.GetDrain().GetPhase() != machinepb.Drain_PHASE_RESUMING
+	}
+	hasRoom := tx.Meta().NodeVersion >= 10 && tx.hasMajorityWithout(m, isDrained)
+	for _, holder := range tx.MachinesWithDrains() {
+		if isDrained(holder) && (!hasRoom || holder.GetName() == m.GetName()) {
+			return "machine " + holder.GetName() + " is drained"
+		}
 	}
 	return ""
 }
 
 // HasMajorityWithout reports whether most machines are healthy, and most of those with servers, without counting m.
 func (tx *Tx) HasMajorityWithout(m *machinepb.Machine) bool {
+	return tx.hasMajorityWithout(m, func(*machinepb.Machine) bool { return false })
+}
+
+// hasMajorityWithout is HasMajorityWithout, and does not count some further machines either.
+func (tx *Tx) hasMajorityWithout(m *machinepb.Machine, isOut func(*machinepb.Machine) bool) bool {
 	var ofAll, ofServers int // by how many the healthy ones outnumber the others
 	for _, other := range tx.Machines() {
 		vote := 1
-		if other.GetName() == m.GetName() || !StatusOf(other).IsHealthy() {
+		if other.GetName() == m.GetName() || !StatusOf(other).IsHealthy() || isOut(other) {
 			vote = -1
 		}
 

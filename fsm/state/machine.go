@@ -46,14 +46,20 @@ func (tx *Tx) MachineOfToken(id string) *machinepb.Machine {
 	return machine
 }
 
-// MachineWithDrain returns the one machine that has a drain, in whichever phase.
-func (tx *Tx) MachineWithDrain() *machinepb.Machine {
+// MachinesWithDrains lists the machines that have a drain, in whichever phase. At most one of these drains is not
+// automatic.
+func (tx *Tx) MachinesWithDrains() []*machinepb.Machine {
+	return slices.DeleteFunc(tx.Machines(), func(m *machinepb.Machine) bool { return m.GetDrain() == nil })
+}
+
+// MachineWithDrain returns the machine whose drain is not automatic, or else any machine with a drain, or nil.
+func (tx *Tx) MachineWithDrain() (found *machinepb.Machine) {
 	for machine := range tx.tables.machines.ascend(tx, primary, nil) {
-		if machine.GetDrain() != nil {
-			return machine
+		if machine.GetDrain() != nil && (found == nil || !machine.GetDrain().IsAutomatic()) {
+			found = machine
 		}
 	}
-	return nil
+	return found
 }
 
 // MachineRunner returns an attached runner of a machine. Runners with a user's token do not count, because they

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"strings"
+
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
 	"waypoint/api/runnerpb"
@@ -30,4 +32,12 @@ func (tx *Tx) ServingInProject(project string) (all []*deploymentpb.Deployment) 
 		}
 	}
 	return all
+}
+
+// ZoneOf returns the zone of a machine, or "" if it has none. Zones count since node version 10.
+func (tx *Tx) ZoneOf(name string) string {
+	if tx.Meta().NodeVersion < 10 {
+		return ""
+	}
+	return strings.ToLower(machinepb.LabelsOf(tx.MachineSettings().GetLabels(), name)[placement.LabelZone])
 }

@@ -19,6 +19,13 @@ func PlansMemory(d *deploymentpb.Deployment) bool {
 	return d.GetDemands().GetMemoryBytes() > 0 || len(d.GetStorage().GetMountedCopies()) > 0
 }
 
+// MovesMemory reports whether the instances of a deployment start on other machines if theirs is lost.
+func MovesMemory(d *deploymentpb.Deployment) bool {
+	storage := d.GetStorage()
+	isBound := storage.GetTiedBy() != "" || (len(storage.GetMountedCopies()) == 0 && len(storage.GetVolumes()) > 0)
+	return d.GetPlugin() == "docker" && d.GetHost() == "" && !isBound
+}
+
 // instanceMemory returns how many bytes to set aside for one instance of a deployment.
 func instanceMemory(d *deploymentpb.Deployment) int64 {
 	return handover.Bounded(max(d.GetDemands().GetMemoryBytes(), d.GetUsedMemoryBytes(), leastMemory))

@@ -8,8 +8,8 @@
 //
 // All apps that mount a volume run on its writer. A round is a btrfs snapshot that the writer takes after a change, and
 // sends as a difference. One copy gets each round. While it keeps up, the others get small changes less often, which
-// spares their disks. A copy confirms a small round as soon as its store has logged it. The rounds of a handover are
-// applied at once.
+// spares their disks. With five servers, a write waits for two copies, so all confirmers get each round. A copy confirms
+// a small round as soon as its store has logged it. The rounds of a handover are applied at once.
 //
 // In a takeover, the copies first refuse further rounds from the old writer, and then say what they have. The next
 // writer starts from the newest round, which to a database looks like a power cut. Until the old writer has stopped its
@@ -26,7 +26,7 @@
 //  3. There, writer.confirm issues a ticket. sender.update takes a round if the files have changed, and sends it to a
 //     copy, where machine/btrfs.Volume.Append checks it and appends it to the store's log. Only a large round becomes a
 //     snapshot at once, through "btrfs receive".
-//  4. ledger.confirmed counts the ticket once one of the volume's confirmers has the round. The answer leaves. No step
+//  4. ledger.confirmed counts the ticket once enough of the volume's confirmers have the round. The answer leaves. No step
 //     has used Raft. The answer to a read needs no ticket while isAllConfirmed holds.
 //  5. Every 15 s, the copy applies its log to a working copy with internal/sendstream.Apply, and takes snapshots only
 //     of the rounds that are still needed.
@@ -35,8 +35,8 @@
 //
 //  1. On the leader, agent/leader/health.Judge finds that the writer's machine is lost. fsm/state/handover.Next raises
 //     the volume's generation.
-//  2. Each copy stops taking rounds of the old generation, applies its log, and reports its newest round. When all
-//     confirmers have reported, fsm/state/handover.World.chooseRound takes the newest one.
+//  2. Each copy stops taking rounds of the old generation, applies its log, and reports its newest round. When the
+//     confirmers that are up have reported, fsm/state/handover.World.chooseRound takes the newest one.
 //  3. holder.handOver sends that round to the next writer, which makes its writable files from it.
 //  4. The leader submits a job that moves the volume's label to the new writer's node, and the swarm starts the apps
 //     there.

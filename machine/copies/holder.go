@@ -144,6 +144,11 @@ func (h *holder) play(ctx context.Context, v *copiespb.Volume, r role) error {
 	if !r.deletes {
 		return h.copy(ctx, files, v, r)
 	}
+	if !v.GetRemoved() {
+		if err := h.outlastAsides(ctx, files, r); err != nil {
+			return err
+		}
+	}
 	if err := files.Remove(); err != nil {
 		return fmt.Errorf("delete the volume: %w", err)
 	}

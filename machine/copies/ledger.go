@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"waypoint/api/copiespb"
 )
 
 const (
@@ -21,16 +23,36 @@ const (
 // was issued, that it has all that was written before.
 type ticket uint64
 
+// quorum is a set of confirmers, and how many of them must have a write before that is confirmed.
+type quorum struct {
+	machines []string
+	acks     int // from 1 to the number of machines, or 0 if there are none
+}
+
+// quorumOf returns the quorum that the cluster has recorded for a volume.
+func quorumOf(v *copiespb.Volume) quorum { return newQuorum(v.GetConfirmers(), v.Acknowledgments()) }
+
+func newQuorum(machines []string, acks int) quorum {
+	return quorum{machines: machines, acks: min(max(acks, 1), len(machines))}
+}
+
+func (q quorum) equal(other quorum) bool {
+	return q.acks == other.acks && slices.Equal(q.machines, other.machines)
+}
+
 // ledger is what a writer knows of its copies. It decides which writes are confirmed, and which copies should be the
 // confirmers. It does no I/O, and reads no clock.
 type ledger struct {
 	copies map[string]*copyState // by machine
 
-	// confirmers and version are what the cluster has recorded, as far as the writer knows.
+	// confirmers, acks and version are what the cluster has recorded, as far as the writer knows.
 	confirmers []string
+	acks       int
 	version    uint64
-	// proposed are the sets that the cluster may record in place of confirmers at any moment.
-	proposed [][]string
+	// wantedAcks is how many copies the cluster wants each write to be on; 0 stands for 1.
+	wantedAcks int
+	// proposed are the quorums that the cluster may record in place of the present one at any moment.
+	proposed []quorum
 	// isCertain is false until version has changed once, because an earlier process may have proposed unknown sets.
 	isCertain bool
 
@@ -38,7 +60,7 @@ type ledger struct {
 	demanded  ticket // the newest ticket of a write
 	impatient ticket // the newest ticket of a write that cannot wait for a busy confirmer
 	urgent    ticket // all copies cover this ticket at once; only the preferred copy does that for the others
-	alone     ticket // covered by the writer's own disk, while the cluster said that it was the writer
+	approved  ticket // covered by the writer's own disk, while the cluster said that it was the writer
 
 	preferred    string    // the confirmer that has covered the newest ticket
 	stalledSince time.Time // since when writes wait and none is confirmed; zero if none waits
@@ -65,9 +87,12 @@ type copyState struct {
 	busyAt      time.Time // when the copy last had a reason to be late
 }
 
-func newLedger(confirmers []string, version uint64) ledger {
-	return ledger{copies: map[string]*copyState{}, confirmers: confirmers, version: version}
+func newLedger(q quorum, version uint64) ledger {
+	return ledger{copies: map[string]*copyState{}, confirmers: q.machines, acks: q.acks, version: version}
 }
+
+// recorded returns the quorum that the cluster has recorded, as far as the writer knows.
+func (l *ledger) recorded() quorum { return quorum{l.confirmers, l.acks} }
 
 // demand issues a ticket for all that was written so far.
 func (l *ledger) demand(now time.Time) ticket {
@@ -84,23 +109,27 @@ func (l *ledger) confirmed() ticket {
 	if !l.isCertain {
 		return 0
 	}
-	if l.isAlone() {
-		return l.alone
-	}
+
 	oldest := ticket(math.MaxUint64)
-	for _, set := range l.possibleSets() {
-		if len(set) > 0 {
-			oldest = min(oldest, l.coveredByAny(set))
+	if l.needsApproval() {
+		oldest = l.approved
+	}
+	for _, q := range l.possibleQuorums() {
+		if q.acks > 0 {
+			oldest = min(oldest, l.coveredBy(q))
 		}
 	}
 	return oldest
 }
 
-func (l *ledger) possibleSets() [][]string { return append([][]string{l.confirmers}, l.proposed...) }
+func (l *ledger) possibleQuorums() []quorum { return append([]quorum{l.recorded()}, l.proposed...) }
 
-// isAlone reports whether the cluster is known to have no confirmers.
-func (l *ledger) isAlone() bool {
-	return l.isCertain && !slices.ContainsFunc(l.possibleSets(), func(set []string) bool { return len(set) > 0 })
+// needsApproval reports whether a write is known to wait for fewer copies than the cluster wants. The writer and these
+// copies could then be the small side of a partition. Only the servers can tell that the other side cannot force a
+// takeover, which would discard the write.
+func (l *ledger) needsApproval() bool {
+	isEnough := func(q quorum) bool { return q.acks >= max(l.wantedAcks, 1) }
+	return l.isCertain && !slices.ContainsFunc(l.possibleQuorums(), isEnough)
 }
 
 func (l *ledger) covered(machine string) ticket {
@@ -110,21 +139,25 @@ func (l *ledger) covered(machine string) ticket {
 	return 0
 }
 
-func (l *ledger) coveredByAny(set []string) (newest ticket) {
-	for _, machine := range set {
-		newest = max(newest, l.covered(machine))
+// coveredBy returns the newest ticket that enough machines of a quorum have covered. The quorum must not be empty.
+func (l *ledger) coveredBy(q quorum) ticket {
+	var tickets []ticket
+	for _, machine := range q.machines {
+		tickets = append(tickets, l.covered(machine))
 	}
-	return newest
+
+	slices.Sort(tickets)
+	return tickets[len(tickets)-q.acks]
 }
 
 func (l *ledger) isCoveredByAll(set []string, t ticket) bool {
 	return !slices.ContainsFunc(set, func(machine string) bool { return l.covered(machine) < t })
 }
 
-// isDue reports whether a copy must be asked at once. One copy is enough for a write, so the others get fewer rounds.
+// isDue reports whether a copy must be asked at once. If one copy is enough for a write, the others get fewer rounds.
 func (l *ledger) isDue(machine string) bool {
 	covered := l.covered(machine)
-	isFirstChoice := machine == l.preferred || !slices.Contains(l.confirmers, l.preferred)
+	isFirstChoice := l.acks > 1 || machine == l.preferred || !slices.Contains(l.confirmers, l.preferred)
 	return covered < l.urgent || (isFirstChoice && covered < l.demanded)
 }
 
@@ -150,10 +183,10 @@ func (l *ledger) cover(machine string, t ticket, now time.Time) {
 	}
 }
 
-// coverAlone notes that the writer has covered a ticket without a copy.
-func (l *ledger) coverAlone(t ticket, now time.Time) {
+// approve notes that the writer's disk has covered a ticket, and that the servers have then named it as the writer.
+func (l *ledger) approve(t ticket, now time.Time) {
 	defer l.noteProgress(l.confirmed(), now)
-	l.alone = max(l.alone, t)
+	l.approved = max(l.approved, t)
 }
 
 func (l *ledger) noteProgress(before ticket, now time.Time) {
@@ -172,8 +205,9 @@ func (c *copyState) lateBy(now time.Time) time.Duration {
 	return now.Sub(c.owesSince)
 }
 
-// wanted returns the set that should be the confirmers, and whether the writer should propose it.
-func (l *ledger) wanted(now time.Time) (set []string, isChange bool) {
+// wanted returns the quorum that the volume should have, and whether the writer should propose it.
+func (l *ledger) wanted(now time.Time) (q quorum, isChange bool) {
+	var set []string
 	hasHope := false
 	for _, machine := range slices.Sorted(maps.Keys(l.copies)) {
 		c := l.copies[machine]
@@ -188,30 +222,32 @@ func (l *ledger) wanted(now time.Time) (set []string, isChange bool) {
 	}
 	// To go on alone ends automatic takeovers, so the writer does it only when it must.
 	if len(set) == 0 && hasHope && !isStalled(l, now) && (len(l.confirmers) > 0 || !l.isCertain) {
-		return l.confirmers, false
+		return l.recorded(), false
 	}
-	return set, !l.isCertain || len(l.proposed) > 0 || !slices.Equal(set, l.confirmers)
+
+	q = newQuorum(set, l.wantedAcks)
+	return q, !l.isCertain || len(l.proposed) > 0 || !q.equal(l.recorded())
 }
 
-// prepare makes all later writes wait for a set too. The writer may propose the set once a member has covered the
-// returned ticket, because the set then has every confirmed write.
-func (l *ledger) prepare(set []string) ticket {
-	l.proposed = append(l.proposed, set)
+// prepare makes all later writes wait for a quorum too. The writer may propose it once its machines have covered the
+// returned ticket, because they then have every confirmed write.
+func (l *ledger) prepare(q quorum) ticket {
+	l.proposed = append(l.proposed, q)
 	l.issued++
 	l.urgent = l.issued
 	return l.issued
 }
 
-// withdraw undoes the last prepare, whose set was not proposed.
+// withdraw undoes the last prepare, whose quorum was not proposed.
 func (l *ledger) withdraw() { l.proposed = l.proposed[:len(l.proposed)-1] }
 
 // learn notes what the cluster has recorded. A change of the version voids all proposals, since each names a version.
-func (l *ledger) learn(confirmers []string, version uint64, now time.Time) {
+func (l *ledger) learn(q quorum, version uint64, now time.Time) {
 	if version == l.version {
 		return
 	}
 	defer l.noteProgress(l.confirmed(), now)
-	l.confirmers = confirmers
+	l.confirmers, l.acks = q.machines, q.acks
 	l.version = version
 	l.proposed = nil
 	l.isCertain = true

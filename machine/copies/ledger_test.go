@@ -10,7 +10,7 @@ import (
 
 // proposal is a call of SetConfirmers that is on its way.
 type proposal struct {
-	set     []string
+	quorum
 	version uint64
 }
 
@@ -20,6 +20,8 @@ type ledgerWorld struct {
 	random *rand.Rand
 	now    time.Time
 	ledger ledger
+	// wantedAcks is what the cluster asks for.
+	wantedAcks int
 
 	recorded  proposal
 	inFlight  []proposal
@@ -32,7 +34,8 @@ type ledgerWorld struct {
 }
 
 func (w *ledgerWorld) restart() {
-	w.ledger = newLedger(w.recorded.set, w.recorded.version)
+	w.ledger = newLedger(w.recorded.quorum, w.recorded.version)
+	w.ledger.wantedAcks = w.wantedAcks
 	w.ledger.setCopies([]string{"b", "c"}, func(string) bool { return false }, w.now)
 	w.before = map[ticket]int{}
 	w.prepared = nil
@@ -53,8 +56,8 @@ func (w *ledgerWorld) step() {
 		l.ask(machine, w.now)
 		w.now = w.now.Add(time.Duration(w.random.IntN(6000)) * time.Millisecond)
 	case 6:
-		if l.isAlone() {
-			l.coverAlone(l.issued, w.now)
+		if l.needsApproval() {
+			l.approve(l.issued, w.now)
 		}
 	case 7, 8:
 		w.propose()
@@ -62,7 +65,7 @@ func (w *ledgerWorld) step() {
 		w.deliver()
 	case 10:
 		if w.prepared == nil {
-			l.learn(w.recorded.set, w.recorded.version, w.now)
+			l.learn(w.recorded.quorum, w.recorded.version, w.now)
 		}
 	case 11:
 		l.copies[machine].isDown = w.random.IntN(4) == 0
@@ -75,13 +78,13 @@ func (w *ledgerWorld) step() {
 
 func (w *ledgerWorld) propose() {
 	l := &w.ledger
-	set, isChange := l.wanted(w.now)
+	q, isChange := l.wanted(w.now)
 	switch {
 	case w.prepared == nil && isChange:
-		w.prepared = &proposal{set: set, version: l.version}
-		w.readyAt = l.prepare(set)
+		w.prepared = &proposal{quorum: q, version: l.version}
+		w.readyAt = l.prepare(q)
 		w.before[w.readyAt] = w.writes
-	case w.prepared != nil && l.isCoveredByAll(w.prepared.set, w.readyAt):
+	case w.prepared != nil && l.isCoveredByAll(w.prepared.machines, w.readyAt):
 		w.inFlight = append(w.inFlight, *w.prepared)
 		w.prepared = nil
 	case w.prepared != nil && w.random.IntN(3) == 0:
@@ -97,7 +100,7 @@ func (w *ledgerWorld) deliver() {
 	}
 	at := w.random.IntN(len(w.inFlight))
 	if p := w.inFlight[at]; p.version == w.recorded.version {
-		w.recorded = proposal{set: p.set, version: p.version + 1}
+		w.recorded = proposal{quorum: p.quorum, version: p.version + 1}
 	}
 	w.inFlight = slices.Delete(w.inFlight, at, at+1)
 }
@@ -106,13 +109,14 @@ func TestTheRecordedConfirmersHaveEveryConfirmedWrite(t *testing.T) {
 	var confirmed, changes int
 	for seed := range uint64(500) {
 		w := &ledgerWorld{random: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1, 0), has: map[string]int{}}
+		w.wantedAcks = int(seed % 3)
 		w.restart()
 		for step := range 600 {
 			w.step()
-			hasAll := func(machine string) bool { return w.has[machine] >= w.confirmed }
-			if len(w.recorded.set) > 0 && !slices.ContainsFunc(w.recorded.set, hasAll) {
+			lacksSome := func(machine string) bool { return w.has[machine] < w.confirmed }
+			if len(slices.DeleteFunc(slices.Clone(w.recorded.machines), lacksSome)) < w.recorded.acks {
 				t.Fatalf("seed %d, step %d: write %d is confirmed, but the confirmers %v have %v",
-					seed, step, w.confirmed, w.recorded.set, w.has)
+					seed, step, w.confirmed, w.recorded.quorum, w.has)
 			}
 		}
 		confirmed += w.confirmed
@@ -142,22 +146,54 @@ func TestWhichCopiesShouldConfirm(t *testing.T) {
 		"the last goes when writes stall":  {[]string{"b"}, late(lateLimit), late(time.Hour), lateLimit, nil},
 		"the last goes when it is too old": {[]string{"b"}, late(hopelessLimit), late(time.Hour), 0, nil},
 	} {
-		l := newLedger(nil, 0)
-		l.learn(c.confirmers, 1, now)
+		l := newLedger(quorum{}, 0)
+		l.learn(newQuorum(c.confirmers, 1), 1, now)
 		l.copies = map[string]*copyState{"b": &c.b, "c": &c.c}
 		if c.stalled > 0 {
 			l.demand(now.Add(-c.stalled))
 		}
 		got, isChange := l.wanted(now)
-		if !slices.Equal(got, c.want) || isChange == slices.Equal(c.want, c.confirmers) {
+		if !slices.Equal(got.machines, c.want) || isChange == slices.Equal(c.want, c.confirmers) {
 			t.Errorf("%s: got %v (a change: %t), want %v", name, got, isChange, c.want)
 		}
 	}
 }
 
+func TestAWriteWaitsForTwoCopiesOrElseForTheServers(t *testing.T) {
+	now := time.Unix(1000, 0)
+	l := twoConfirmers(now)
+	l.wantedAcks = 2
+	wantConfirmed := func(when string, write ticket, want bool) {
+		t.Helper()
+		if got := l.confirmed() >= write; got != want {
+			t.Errorf("%s, the write is confirmed: %t, want %t", when, got, want)
+		}
+	}
+
+	l.learn(newQuorum([]string{"b", "c"}, 2), 2, now)
+	first := l.demand(now)
+	if !l.isDue("b") || !l.isDue("c") || isSpare(l, "c", now) {
+		t.Error("a copy may skip the round, want both to get it at once")
+	}
+	l.cover("b", first, now)
+	wantConfirmed("with one of two copies", first, false)
+	if survivesOn(l, []string{"b"}) {
+		t.Error("a read may show what one of two copies has, want it to wait for both")
+	}
+	l.cover("c", first, now)
+	wantConfirmed("with both copies", first, true)
+
+	l.learn(newQuorum([]string{"b"}, 2), 3, now)
+	second := l.demand(now)
+	l.cover("b", second, now)
+	wantConfirmed("with the only confirmer", second, false)
+	l.approve(second, now)
+	wantConfirmed("with the only confirmer and the servers", second, true)
+}
+
 func TestALagHasTheProgressOfAFirstCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLedger(nil, 0)
+		l := newLedger(quorum{}, 0)
 		l.setCopies([]string{"b"}, func(string) bool { return false }, time.Now())
 		l.ask("b", time.Now())
 		want := func(attempt uint32, bytes uint64) {

@@ -27,6 +27,11 @@ func isSpare(l *ledger, machine string, now time.Time) bool {
 		c := l.copies[machine]
 		return c != nil && slices.Contains(l.confirmers, machine) && !c.isDown && c.problem == "" && !c.lacksSnapshots
 	}
+
+	// Where any confirmer can take over without the others, each must also have the changes that no answer waits for.
+	if l.acks > 1 {
+		return false
+	}
 	if machine == l.preferred || l.isDue(machine) || !isWell(machine) || !isWell(l.preferred) {
 		return false
 	}

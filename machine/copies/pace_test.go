@@ -7,9 +7,9 @@ import (
 
 // twoConfirmers returns a ledger with the confirmers b and c, of which b is preferred.
 func twoConfirmers(now time.Time) *ledger {
-	l := newLedger(nil, 0)
+	l := newLedger(quorum{}, 0)
 	l.setCopies([]string{"b", "c"}, func(string) bool { return false }, now)
-	l.learn([]string{"b", "c"}, 1, now)
+	l.learn(newQuorum([]string{"b", "c"}, 1), 1, now)
 	l.cover("b", 0, now)
 	l.cover("c", 0, now)
 	return &l
@@ -20,7 +20,7 @@ func TestWhenACopyIsNoLongerSpare(t *testing.T) {
 	for name, change := range map[string]func(*ledger){
 		"a write has waited too long":   func(l *ledger) { l.urgent = l.issued },
 		"it is preferred":               func(l *ledger) { l.cover("c", l.issued, now) },
-		"it is no confirmer":            func(l *ledger) { l.learn([]string{"b"}, 2, now) },
+		"it is no confirmer":            func(l *ledger) { l.learn(newQuorum([]string{"b"}, 1), 2, now) },
 		"it lacks a snapshot":           func(l *ledger) { l.copies["c"].lacksSnapshots = true },
 		"it lacks many bytes":           func(l *ledger) { noteTransfer(l, "b", maxBacklog/2, 0) },
 		"the preferred copy is down":    func(l *ledger) { l.copies["b"].isDown = true },

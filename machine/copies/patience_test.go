@@ -24,7 +24,7 @@ func TestWhenAWriterStopsWaitingForABusyConfirmer(t *testing.T) {
 			t.Fatalf("the writer wants the confirmers %v during a large round", set)
 		}
 		change(l)
-		if set, _ := l.wanted(now); len(set) > 0 {
+		if set, _ := l.wanted(now); len(set.machines) > 0 {
 			t.Errorf("the writer waits for %v although %s", set, name)
 		}
 	}

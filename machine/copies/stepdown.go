@@ -25,6 +25,8 @@ const (
 	deposedGrace = 2 * time.Second
 	// asideTime is how long the files of a deposed writer are kept.
 	asideTime = 7 * 24 * time.Hour
+	// asideInterval is the time between two looks for asides that are due.
+	asideInterval = time.Hour
 )
 
 // stepDownWithoutStore lets a handover go on although this machine cannot open its store.
@@ -109,28 +111,50 @@ func (h *holder) setAside(files *btrfs.Volume, v *copiespb.Volume, generation ui
 	return nil
 }
 
-// tendAsides returns a function that deletes the asides that are due, and reports the others, until its context ends.
+// tendAsides returns a function that calls pruneAsides regularly, until its context ends.
 func (h *holder) tendAsides(files *btrfs.Volume) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
-			v := h.volume()
-			asides, err := files.Asides()
-			var kept []*copiespb.Aside
-			for _, aside := range asides {
-				until := aside.Since.Add(asideTime)
-				if isCarriedOn(v, aside.Generation) || time.Now().After(until) {
-					err = errors.Join(err, files.DeleteAside(aside.Generation))
-				} else {
-					kept = append(kept, &copiespb.Aside{Path: aside.Path, KeptUntil: timestamppb.New(until)})
-				}
-			}
+			_, err := h.pruneAsides(files)
 			h.warn(ctx, "failed to delete old files", err)
-			h.report(func(holding *copiespb.Holding) { holding.Asides = kept[max(0, len(kept)-maxListed):] })
-			if err := task.Sleep(ctx, time.Hour); err != nil {
+			if err := task.Sleep(ctx, asideInterval); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// outlastAsides returns when a machine that is to delete its copy has no aside left. A former writer is replaced while
+// it is away, and what only it has must be kept for the user all the same.
+func (h *holder) outlastAsides(ctx context.Context, files *btrfs.Volume, r role) error {
+	h.resetReport(&copiespb.Holding{Generation: r.generation})
+	for {
+		kept, err := h.pruneAsides(files)
+		if err != nil || kept == 0 {
+			return err
+		}
+		if err := task.Sleep(ctx, asideInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// pruneAsides deletes the asides that are due, and reports the others. It returns how many those are.
+func (h *holder) pruneAsides(files *btrfs.Volume) (int, error) {
+	v := h.volume()
+	asides, err := files.Asides()
+	var kept []*copiespb.Aside
+	for _, aside := range asides {
+		until := aside.Since.Add(asideTime)
+		if isCarriedOn(v, aside.Generation) || time.Now().After(until) {
+			err = errors.Join(err, files.DeleteAside(aside.Generation))
+		} else {
+			kept = append(kept, &copiespb.Aside{Path: aside.Path, KeptUntil: timestamppb.New(until)})
+		}
+	}
+
+	h.report(func(holding *copiespb.Holding) { holding.Asides = kept[max(0, len(kept)-maxListed):] })
+	return len(kept), err
 }
 
 // isCarriedOn reports whether the volume's writer has begun with all files of an earlier generation, or a restore has

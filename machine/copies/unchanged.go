@@ -38,9 +38,9 @@ func isAllConfirmed(w *writer) bool {
 // survivesOn reports whether any takeover finds a round that some copies have. Without confirmers, the round on the
 // writer's own disk is all that a write gets.
 func survivesOn(l *ledger, holders []string) bool {
-	isHolder := func(machine string) bool { return slices.Contains(holders, machine) }
-	lacksRound := func(set []string) bool { return len(set) > 0 && !slices.ContainsFunc(set, isHolder) }
-	return l.isCertain && !slices.ContainsFunc(l.possibleSets(), lacksRound)
+	lacksRound := func(machine string) bool { return !slices.Contains(holders, machine) }
+	hasTooFew := func(q quorum) bool { return len(slices.DeleteFunc(slices.Clone(q.machines), lacksRound)) < q.acks }
+	return l.isCertain && !slices.ContainsFunc(l.possibleQuorums(), hasTooFew)
 }
 
 // equalRound returns the writer's newest round if that has all that was written before the call, or else no round.

@@ -60,7 +60,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 		subpaths:   &subpathKeeper{holder: h},
 		history:    newHistory(files, v.GetGeneration(), stored, h.volume),
 	}
-	w.ledger.set(newLedger(v.GetConfirmers(), v.GetConfirmersVersion()))
+	w.ledger.set(newLedger(quorumOf(v), v.GetConfirmersVersion()))
 	inheritJournal(w, stored)
 	// With a ledger that knows no copies yet, the writer would give up its confirmers.
 	wish := h.service.cluster.get()
@@ -84,7 +84,7 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	defer w.history.close()
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	sizes := &sizeKeeper{writer: w}
-	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.confirmAlone, sizes.run, snapshotKeeper{w}.run,
+	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.keepApproving, sizes.run, snapshotKeeper{w}.run,
 		w.publish, w.takeSnapshots, w.fill, w.refresh, w.subpaths.run, comparer{w}.run, cloneKeeper{writer: w}.run, h.tendAsides(files))
 }
 
@@ -228,21 +228,22 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 		began := momentOf(w)
 		v := began.volume
 		now := time.Now()
-		var set []string
+		var wanted quorum
 		var isChange, isAgreed bool
 		w.note(func(l *ledger) {
+			l.wantedAcks = int(v.GetWantedAcks())
 			isAgreed = v.GetGeneration() == w.generation && v.GetConfirmersVersion() >= l.version
 			if isAgreed {
-				l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), now)
+				l.learn(quorumOf(v), v.GetConfirmersVersion(), now)
 				agreedAt = now
 			}
 			noteBusy(l, w.service.traffic.isBusy, now)
-			set, isChange = l.wanted(now)
+			wanted, isChange = l.wanted(now)
 		})
 		// The version stays lower if the servers were restored from a snapshot. The answer to a proposal shows that.
 		if isChange || now.Sub(agreedAt) > lateLimit {
 			agreedAt = now
-			w.propose(ctx, set)
+			w.propose(ctx, wanted)
 		}
 		w.ledger.awaitFor(ctx, pollInterval, isDue)
 		if isAgreed && !isChange {
@@ -253,8 +254,9 @@ func (w *writer) keepConfirmers(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// propose asks the cluster to record a set of confirmers, once these have all confirmed writes.
-func (w *writer) propose(ctx context.Context, set []string) {
+// propose asks the cluster to record a quorum, once its machines have all confirmed writes.
+func (w *writer) propose(ctx context.Context, q quorum) {
+	set := q.machines
 	if len(set) == 0 && len(w.ledger.get().confirmers) > 0 {
 		// The copies are late too if this store hangs. The call then waits, and they can take over.
 		_ = w.service.own.get().store.Probe()
@@ -273,10 +275,10 @@ func (w *writer) propose(ctx context.Context, set []string) {
 	var before ledger
 	w.note(func(l *ledger) {
 		before = *l
-		t = l.prepare(set)
+		t = l.prepare(q)
 	})
 	isReady := w.ledger.awaitFor(ctx, promptLimit, func(l *ledger) bool { return l.isCoveredByAll(set, t) })
-	isRepeated := slices.ContainsFunc(before.proposed, func(p []string) bool { return slices.Equal(p, set) })
+	isRepeated := slices.ContainsFunc(before.proposed, q.equal)
 	if !isReady || isRepeated {
 		w.note((*ledger).withdraw)
 	}
@@ -285,16 +287,20 @@ func (w *writer) propose(ctx context.Context, set []string) {
 	}
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := w.service.cfg.API.SetConfirmers(call, &copiespb.SetConfirmersRequest{
+	request := &copiespb.SetConfirmersRequest{
 		Id: w.id, Generation: w.generation, ConfirmersVersion: before.version, Confirmers: set,
-	})
+	}
+	if q.acks > 1 {
+		request.Acks = uint32(q.acks)
+	}
+	answer, err := w.service.cfg.API.SetConfirmers(call, request)
 	v := answer.GetVolume()
 	if err != nil || v.GetGeneration() != w.generation {
 		w.warn(ctx, "failed to record which copies confirm writes", err)
 		_ = task.Sleep(ctx, retryPause)
 		return
 	}
-	w.note(func(l *ledger) { l.learn(v.GetConfirmers(), v.GetConfirmersVersion(), time.Now()) })
+	w.note(func(l *ledger) { l.learn(quorumOf(v), v.GetConfirmersVersion(), time.Now()) })
 	if !slices.Equal(before.confirmers, v.GetConfirmers()) {
 		w.logger.Info("other copies confirm writes now", "before", before.confirmers, "now", v.GetConfirmers())
 	}
@@ -315,29 +321,29 @@ func (w *writer) canTakeRounds() bool {
 	return err == nil
 }
 
-// confirmAlone confirms writes while the volume has no confirmers.
-func (w *writer) confirmAlone(ctx context.Context) error {
-	for w.ledger.await(ctx, func(l *ledger) bool { return l.isAlone() && l.alone < l.demanded }) {
+// keepApproving asks the servers about each write while the volume has too few confirmers.
+func (w *writer) keepApproving(ctx context.Context) error {
+	for w.ledger.await(ctx, func(l *ledger) bool { return l.needsApproval() && l.approved < l.demanded }) {
 		t, _, release, err := w.look()
 		if err == nil {
 			release()
 			err = w.checkGeneration(ctx)
 		}
 		if err != nil {
-			w.warn(ctx, "failed to confirm a write without a copy", err)
+			w.warn(ctx, "failed to confirm a write that too few copies get", err)
 			if err := task.Sleep(ctx, retryPause); err != nil {
 				return err
 			}
 			continue
 		}
-		w.note(func(l *ledger) { l.coverAlone(t, time.Now()) })
+		w.note(func(l *ledger) { l.approve(t, time.Now()) })
 		w.warn(ctx, "failed to delete old rounds", w.history.prune())
 	}
 	return ctx.Err()
 }
 
-// checkGeneration asks the cluster whether this machine still writes. Without a copy, nobody else would tell it that a
-// user has forced a takeover.
+// checkGeneration asks the cluster whether this machine still writes. Without enough copies, nobody else would tell
+// it that a user has forced a takeover.
 func (w *writer) checkGeneration(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

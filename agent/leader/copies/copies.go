@@ -25,7 +25,7 @@ const (
 
 // Plan is the leader.Plan for the volumes of all workspaces.
 func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration) {
-	wait = state.NoTimeout
+	wait = untilRebuild(tx, now)
 	seen := map[[2]string]bool{}
 	for _, v := range tx.AllCopies() {
 		project, workspace := v.GetProject(), v.GetWorkspace()
@@ -49,6 +49,17 @@ func Plan(tx *state.Tx, now time.Time) (due []commandpb.Kind, wait time.Duration
 		}
 	}
 	return due, wait
+}
+
+// untilRebuild returns how long it is until the next failed machine is given up.
+func untilRebuild(tx *state.Tx, now time.Time) time.Duration {
+	wait := state.NoTimeout
+	for _, m := range tx.Machines() {
+		if at, _ := tx.RebuildAt(m); at.After(now) {
+			wait = min(wait, at.Sub(now))
+		}
+	}
+	return wait
 }
 
 func isChanging(v *copiespb.Volume) bool {

@@ -38,18 +38,75 @@ func Forget(v *copiespb.Volume, machine string) {
 	v.Deposed = without(v.Deposed, machine)
 }
 
-// addHolders gives a volume as many holders as its options ask for, as far as there are machines. A holder that is
-// down is not replaced until it is removed.
+// isGivenUp reports whether a holder no longer counts as one of a volume's copies. A machine whose Docker has failed
+// may well go on confirming writes.
+func (w World) isGivenUp(v *copiespb.Volume, name string) bool {
+	return w.machine(name).GivenUp && name != v.GetWriter() && !slices.Contains(v.GetConfirmers(), name)
+}
+
+// addHolders gives a volume as many holders as its options ask for, as far as there are machines. It adds further ones
+// to take the place of a holder that is given up, or that shares its zone with another.
 func (w World) addHolders(v *copiespb.Volume, workspace []*copiespb.Volume) {
 	if v.GetPhase() == handingOver || w.Down(v, v.GetWriter()) {
 		return
 	}
-	for _, m := range w.byPreference(v, workspace) {
-		fits := m.Storable && !m.Down && !isNameTaken(v, m.Name)
-		if fits && len(keepers(v)) < int(v.GetOptions().GetCopies()) {
-			addHolder(v, m.Name)
+
+	copies := int(v.GetOptions().GetCopies())
+	candidates := slices.DeleteFunc(w.byPreference(v, workspace), func(m Machine) bool {
+		return !m.Storable || m.Down || isNameTaken(v, m.Name) || v.Holder(m.Name) != nil
+	})
+	for len(candidates) > 0 {
+		counted := slices.DeleteFunc(keepers(v), func(name string) bool { return w.isGivenUp(v, name) })
+
+		// The volume can do without such a further copy, so that must burden no machine.
+		if len(keepers(v)) >= copies {
+			candidates = slices.DeleteFunc(candidates, func(m Machine) bool { return m.Emptied || !w.fitsStore(m, v) })
 		}
+		best := w.nextHolder(v, workspace, counted, candidates)
+		if best < 0 || (len(counted) >= copies && !w.addsZone(v, workspace, counted, candidates[best])) {
+			return
+		}
+
+		w.reserve(candidates[best].Name, v)
+		addHolder(v, candidates[best].Name)
+		candidates = slices.Delete(candidates, best, best+1)
 	}
+}
+
+// nextHolder returns the index of the candidate that best joins some holders, or -1. The candidates must be in the
+// order of preference, which only a zone without a holder overrules.
+func (w World) nextHolder(v *copiespb.Volume, workspace []*copiespb.Volume, holders []string, candidates []Machine) int {
+	if len(candidates) == 0 {
+		return -1
+	}
+
+	rules := w.rules(append(w.Group(workspace, v), v))
+	isAsSuitable := func(m Machine) bool { return m.Traits.Matches(rules) || !candidates[0].Traits.Matches(rules) }
+	return max(0, slices.IndexFunc(candidates, func(m Machine) bool {
+		return w.isInNewZone(m, holders) && isAsSuitable(m) && (v.Holder(m.Name) != nil || w.fitsStore(m, v))
+	}))
+}
+
+// isInNewZone reports whether a machine is in a zone that none of the others is in.
+func (w World) isInNewZone(m Machine, others []string) bool {
+	return m.Zone != "" && !slices.ContainsFunc(others, func(name string) bool { return w.machine(name).Zone == m.Zone })
+}
+
+// addsZone reports whether a volume that has all its holders would be in one more zone, if a machine took the place of
+// one of them.
+func (w World) addsZone(v *copiespb.Volume, workspace []*copiespb.Volume, holders []string, m Machine) bool {
+	// One copy moves at a time, and only while all are well.
+	isWell := v.GetPhase() == active && len(v.GetConfirmers())+1 == len(holders)
+	if !isWell || len(holders) != int(v.GetOptions().GetCopies()) {
+		return false
+	}
+
+	sharesZone := func(name string) bool {
+		m := w.machine(name)
+		return m.Zone != "" && !w.isInNewZone(m, without(slices.Clone(holders), name))
+	}
+	suits := m.Traits.Matches(w.rules(append(w.Group(workspace, v), v)))
+	return suits && w.isInNewZone(m, holders) && slices.ContainsFunc(holders, sharesZone)
 }
 
 // dismissHolders asks the holders beyond those that a volume needs to leave, once enough others have current copies.
@@ -61,16 +118,23 @@ func (w World) dismissHolders(v *copiespb.Volume, workspace []*copiespb.Volume) 
 	if w.mayNeedEachCopy(v) {
 		return
 	}
+
+	// A copy that is still on its way stays if it is in a zone of its own. The others then wait for it.
+	lags := func(name string) bool { return name != v.GetWriter() && !slices.Contains(v.GetConfirmers(), name) }
+	candidates := slices.DeleteFunc(w.byPreference(v, workspace), func(m Machine) bool {
+		return m.Name == v.GetWriter() || !slices.Contains(w.answering(v), m.Name) || w.isGivenUp(v, m.Name)
+	})
+	slices.SortStableFunc(candidates, func(a, b Machine) int { return trueFirst(!lags(a.Name), !lags(b.Name)) })
 	staying := []string{v.GetWriter()}
-	for _, m := range w.byPreference(v, workspace) {
-		confirms := slices.Contains(v.GetConfirmers(), m.Name) && slices.Contains(w.answering(v), m.Name)
-		if confirms && len(staying) < copies {
-			staying = append(staying, m.Name)
-		}
+	for len(staying) < copies && len(candidates) > 0 {
+		best := w.nextHolder(v, workspace, staying, candidates)
+		staying = append(staying, candidates[best].Name)
+		candidates = slices.Delete(candidates, best, best+1)
 	}
-	if len(staying) < copies {
+	if len(staying) < copies || slices.ContainsFunc(staying, lags) {
 		return
 	}
+
 	for _, h := range v.GetHolders() {
 		if !slices.Contains(staying, h.GetMachine()) && !slices.Contains(v.GetDeposed(), h.GetMachine()) {
 			h.Leaving = true

@@ -14,5 +14,7 @@ var firstSeed = flag.Uint64("seed", 0, "the first seed of TestNoConfirmedWriteIs
 func TestNoConfirmedWriteIsLostWithNewSeeds(t *testing.T) {
 	first := cmp.Or(*firstSeed, rand.Uint64N(1<<48))
 	t.Logf("-seed=%d repeats this test, and so does the seed of a failure", first)
-	checkSeeds(t, first, 20_000)
+	checkSeeds(t, 3, first, 20_000)
+	checkSeeds(t, 5, first, 10_000)
+	checkPairs(t, first, 1000)
 }

@@ -4,6 +4,7 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -39,9 +40,19 @@ type node struct {
 	writes   bool
 	waiting  []int            // the writes whose answers the edge holds
 	covered  map[string]files // what each copy has said that it has
-	possible [][]string       // the sets of confirmers that the cluster has recorded, or may still record
+	possible []quorum         // those that the cluster has recorded, or may still record
 	version  uint64
 	certain  bool // no earlier process can have proposed a set that is still on its way
+}
+
+// quorum is a set of confirmers, and how many of them a write waits for.
+type quorum struct {
+	confirmers []string
+	acks       int
+}
+
+func quorumOf(v *copiespb.Volume) quorum {
+	return quorum{v.GetConfirmers(), min(v.Acknowledgments(), len(v.GetConfirmers()))}
 }
 
 // message is a call on its way to the servers.
@@ -60,6 +71,8 @@ const (
 	askAll         rule = "a takeover asks all confirmers"
 	needConfirmers rule = "a takeover needs confirmers"
 	compareVersion rule = "confirmers are set by compare-and-set"
+	waitForTwo     rule = "an answer waits for as many copies as the cluster has recorded"
+	askServers     rule = "a writer with too few confirmers asks the servers"
 )
 
 type model struct {
@@ -70,6 +83,7 @@ type model struct {
 	nodes   []*node
 	cut     map[[2]string]bool // from and to; "" stands for the servers
 	network []message
+	small   []*node // the side of a partition whose further calls reach no server
 
 	integrity map[string]*copiespb.Integrity // what each machine reports
 
@@ -82,7 +96,10 @@ type model struct {
 	replaced  bool
 }
 
-func newModel(seed uint64, without rule) *model {
+func newModel(seed uint64, without rule) *model { return newModelOf(3, seed, without) }
+
+// newModelOf returns a cluster of some machines, which all have servers.
+func newModelOf(machines int, seed uint64, without rule) *model {
 	m := &model{
 		Rand:      rand.New(rand.NewPCG(seed, 0)),
 		without:   without,
@@ -93,7 +110,8 @@ func newModel(seed uint64, without rule) *model {
 		bases:     map[uint64]files{},
 		writers:   map[uint64]*node{},
 	}
-	for _, name := range []string{"a", "b", "c"} {
+	m.world.ToleratesTwo = machines >= 5
+	for _, name := range strings.Split("abcde", "")[:machines] {
 		m.nodes = append(m.nodes, &node{name: name})
 		m.world.Machines = append(m.world.Machines, handover.Machine{Name: name, Storable: true, Working: true})
 	}
@@ -178,7 +196,7 @@ func (m *model) hear(n *node, late bool) {
 		m.open(n)
 	}
 	if n.writes && v.GetConfirmersVersion() != n.version {
-		n.possible, n.version, n.certain = [][]string{v.GetConfirmers()}, v.GetConfirmersVersion(), true
+		n.possible, n.version, n.certain = []quorum{quorumOf(v)}, v.GetConfirmersVersion(), true
 	}
 	m.report(n)
 }
@@ -202,7 +220,7 @@ func (m *model) open(n *node) {
 	}
 	n.writes, n.certain = true, false
 	n.covered = map[string]files{}
-	n.possible, n.version = [][]string{v.GetConfirmers()}, v.GetConfirmersVersion()
+	n.possible, n.version = []quorum{quorumOf(v)}, v.GetConfirmersVersion()
 }
 
 func (m *model) report(n *node) {
@@ -213,6 +231,8 @@ func (m *model) report(n *node) {
 	holding := &copiespb.Holding{Generation: v.GetGeneration(), Writing: n.writes, Integrity: m.integrity[n.name]}
 	_, hasHanded := n.find(v.GetHandover().GetRound())
 	switch inHandover := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER; {
+	case v.Holder(n.name).GetLeaving() && !slices.Contains(v.GetConfirmers(), n.name) && !inHandover:
+		n.rounds, holding.Deleted = nil, true
 	case inHandover && hasHanded:
 		holding.Round = v.GetHandover().GetRound()
 	case inHandover || v.GetWriter() != n.name:
@@ -259,16 +279,17 @@ func (m *model) send(from, to *node) bool {
 
 // propose lets a writer ask for those of some machines as its confirmers that it can bring up to date.
 func (m *model) propose(n *node, machines []*node) {
-	if !n.writes {
+	if !n.writes || slices.Contains(m.small, n) {
 		return
 	}
 	request := &copiespb.SetConfirmersRequest{Generation: n.generation, ConfirmersVersion: n.version}
 	for _, other := range machines {
-		if m.send(n, other) {
+		if !n.view.Holder(other.name).GetLeaving() && m.send(n, other) {
 			request.Confirmers = append(request.Confirmers, other.name)
 		}
 	}
-	n.possible = append(n.possible, request.GetConfirmers())
+	request.Acks = min(n.view.GetWantedAcks(), uint32(len(request.GetConfirmers())))
+	n.possible = append(n.possible, quorumOf(&copiespb.Volume{Confirmers: request.GetConfirmers(), Acks: request.GetAcks()}))
 	m.network = append(m.network, message{n, func(v *copiespb.Volume) {
 		if m.without == compareVersion {
 			request.ConfirmersVersion = v.GetConfirmersVersion()
@@ -293,15 +314,20 @@ func (m *model) confirm(n *node) {
 }
 
 func (m *model) isSafe(n *node, write int) bool {
-	has := func(name string) bool { return n.covered[name] != nil && n.covered[name].Bit(write) == 1 }
-	isAlone := true
-	for _, set := range n.possible {
-		if len(set) > 0 && !slices.ContainsFunc(set, has) {
+	lacks := func(name string) bool { return n.covered[name] == nil || n.covered[name].Bit(write) == 0 }
+	mostAcks := 0
+	for _, q := range n.possible {
+		needed := q.acks
+		if m.without == waitForTwo {
+			needed = min(needed, 1)
+		}
+		if len(slices.DeleteFunc(slices.Clone(q.confirmers), lacks)) < needed {
 			return false
 		}
-		isAlone = isAlone && len(set) == 0
+		mostAcks = max(mostAcks, q.acks)
 	}
-	if isAlone {
+
+	if mostAcks == 0 || (mostAcks < int(n.view.GetWantedAcks()) && m.without != askServers) {
 		m.takeRound(n)
 		return n.certain && m.reachesServers(n) && m.row().GetGeneration() == n.generation
 	}

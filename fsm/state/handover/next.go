@@ -14,6 +14,7 @@ const abandonedAfter = 24 * time.Hour
 // arguments. A volume that is removed and has no holders has ended.
 func Next(w World, volumes []*copiespb.Volume) []*copiespb.Volume {
 	volumes = cloneAll(volumes)
+	w.Machines = slices.Clone(w.Machines) // A new copy takes room from the next one.
 	for _, v := range volumes {
 		w.endIfUseless(v)
 	}
@@ -28,6 +29,7 @@ func Next(w World, volumes []*copiespb.Volume) []*copiespb.Volume {
 		}
 	}
 	for _, v := range living {
+		w.chooseAcks(v)
 		w.chooseRound(v)
 		w.open(v)
 		w.start(v)
@@ -44,6 +46,21 @@ func (w World) endIfUseless(v *copiespb.Volume) {
 	if abandoned || len(v.GetHolders()) == 0 {
 		v.Removed = true
 	}
+}
+
+// chooseAcks asks the writer to wait for two copies where two machines may fail, and the volume has that many.
+func (w World) chooseAcks(v *copiespb.Volume) {
+	const acks = 2
+	v.WantedAcks = 0
+	if w.ToleratesTwo && v.GetOptions().GetCopies() > acks {
+		v.WantedAcks = acks
+	}
+}
+
+// setConfirmers records confirmers that all have each write so far, and how many of them get each further one.
+func setConfirmers(v *copiespb.Volume, names []string, acks uint32) {
+	v.Confirmers = names
+	v.Acks = min(acks, uint32(len(names)))
 }
 
 // begin starts a handover. The confirmers stay, because they say where the confirmed writes are.
@@ -115,11 +132,16 @@ func (w World) findSource(v *copiespb.Volume) (string, copiespb.Handover_Reason)
 	case reason != forForced:
 		reason = forTakeover
 	}
+
+	// The newest round may be on a confirmer that has been lost since its report. The others can be enough without it.
 	lacksRound := func(name string) bool { return Current(v, name).GetRound() == nil }
-	if slices.ContainsFunc(v.GetConfirmers(), lacksRound) {
-		return "", reason
+	isUseless := func(name string) bool { return lacksRound(name) || w.Lost(v, name) }
+	for _, isLeftOut := range []func(string) bool{isUseless, lacksRound} {
+		if v.SurvivesWithout(isLeftOut) {
+			return w.newest(v, slices.DeleteFunc(slices.Clone(v.GetConfirmers()), isLeftOut)), reason
+		}
 	}
-	return w.newest(v, v.GetConfirmers()), reason
+	return "", reason
 }
 
 // Awaited returns the machines that must report before the round of a volume's handover can be chosen.
@@ -140,6 +162,10 @@ func (w World) Awaited(v *copiespb.Volume) []string {
 		needed = []string{writer}
 	default:
 		needed = slices.Clone(v.GetConfirmers())
+		isSilent := func(name string) bool { return w.Down(v, name) && Current(v, name) == nil }
+		if v.SurvivesWithout(isSilent) {
+			needed = slices.DeleteFunc(needed, isSilent)
+		}
 	}
 	return slices.DeleteFunc(needed, func(name string) bool { return Current(v, name) != nil })
 }
@@ -191,16 +217,27 @@ func (w World) open(v *copiespb.Volume) {
 	v.Base = h.GetRound()
 	// A takeover undoes a restore that no copy has yet. An update then repeats its restore, so it keeps the confirmers.
 	if !restores || !h.GetOfUpdate() {
-		v.Confirmers = nil
-	}
-	for _, name := range keepers(v) {
-		isUnfit := !w.BeforeVersion6 && v.NeedsRebuild(name)
-		if !restores && !isUnfit && name != v.GetWriter() && hasRound(v, name) && !w.Down(v, name) {
-			v.Confirmers = append(v.Confirmers, name)
+		var current []string
+		for _, name := range keepers(v) {
+			isUnfit := !w.BeforeVersion6 && v.NeedsRebuild(name)
+			isCurrent := hasRound(v, name) || hasAllConfirmed(v, name)
+			if !restores && !isUnfit && name != v.GetWriter() && isCurrent && !w.Down(v, name) {
+				current = append(current, name)
+			}
 		}
+		setConfirmers(v, current, v.GetWantedAcks())
 	}
 	v.ConfirmersVersion++
 	w.enter(v, opening)
+}
+
+// hasAllConfirmed reports whether no write was confirmed without a machine. It then stays a confirmer while the round of
+// the handover is still on its way there, since the next writer may fail too.
+func hasAllConfirmed(v *copiespb.Volume, name string) bool {
+	reason := v.GetHandover().GetReason()
+	waitedForAll := v.GetAcks() > 1 && int(v.GetAcks()) == len(v.GetConfirmers())
+	isSound := Current(v, name) == nil || Current(v, name).GetRound() != nil
+	return waitedForAll && isSound && (reason == forMove || reason == forTakeover) && slices.Contains(v.GetConfirmers(), name)
 }
 
 // start goes on when the writer has its files. Without apps to start there, the volume is active at once.

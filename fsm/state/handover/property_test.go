@@ -44,6 +44,7 @@ func (m *model) step() {
 		m.world.Machines[at].Lost = lost
 		m.world.Machines[at].Down = lost || m.IntN(10) == 0
 		m.world.Machines[at].Emptied = m.IntN(20) == 0
+		m.world.Machines[at].GivenUp = lost && len(m.nodes) > 3 && m.IntN(2) == 0
 		m.world.Now = m.world.Now.Add(time.Duration(m.IntN(20)) * time.Second)
 		m.command(func(*copiespb.Volume) {})
 	case dice < 199:
@@ -54,7 +55,7 @@ func (m *model) step() {
 }
 
 func (m *model) run() {
-	for range steps {
+	for range steps * len(m.nodes) / 3 {
 		m.step()
 	}
 	m.check()
@@ -66,8 +67,13 @@ func (m *model) heal() {
 	for i, n := range m.nodes {
 		n.off = false
 		machine := &m.world.Machines[i]
-		machine.Down, machine.Lost, machine.Emptied = false, false, false
+		machine.Down, machine.Lost, machine.Emptied, machine.GivenUp = false, false, false, false
 	}
+	m.settle()
+}
+
+// settle lets everything happen that is due while the faults stay as they are.
+func (m *model) settle() {
 	for range 12 {
 		m.world.Now = m.world.Now.Add(time.Second)
 		for _, n := range m.nodes {
@@ -87,22 +93,25 @@ func (m *model) heal() {
 	m.check()
 }
 
-func TestNoConfirmedWriteIsLost(t *testing.T) { checkSeeds(t, 0, seeds) }
+func TestNoConfirmedWriteIsLost(t *testing.T) {
+	checkSeeds(t, 3, 0, seeds)
+	checkSeeds(t, 5, 0, seeds)
+}
 
-func checkSeeds(t *testing.T, first uint64, count int) {
+func checkSeeds(t *testing.T, machines int, first uint64, count int) {
 	var generations, confirming int
 	for seed := first; seed < first+uint64(count); seed++ {
-		m := newModel(seed, allRules)
+		m := newModelOf(machines, seed, allRules)
 		m.run()
 		m.heal()
 		if m.failure != "" {
-			t.Fatalf("seed %d: %s: %v", seed, m.failure, m.row())
+			t.Fatalf("seed %d of %d machines: %s: %v", seed, machines, m.failure, m.row())
 		}
 		// Without a removed machine, some copy has everything, so the volume must come back by itself.
 		v := m.row()
 		isWell := v.GetPhase() == copiespb.Volume_PHASE_ACTIVE && len(v.GetConfirmers()) == 2 && len(v.GetDeposed()) == 0
 		if !isWell && !m.replaced && len(m.confirmed) > 0 {
-			t.Fatalf("seed %d: the volume does not recover: %v", seed, v)
+			t.Fatalf("seed %d of %d machines: the volume does not recover: %v", seed, machines, v)
 		}
 		generations += len(m.bases)
 		confirming += len(m.confirmed)

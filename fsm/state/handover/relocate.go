@@ -78,12 +78,13 @@ func (w World) Obstacle(v *copiespb.Volume) string {
 	if len(v.GetConfirmers()) == 0 {
 		return "no other copy is known to have all confirmed writes"
 	}
-	for _, name := range v.GetConfirmers() {
-		if w.Down(v, name) {
-			return fmt.Sprintf("%s does not answer, and may have the only copy of a confirmed write", name)
-		}
+
+	isDown := func(name string) bool { return w.Down(v, name) }
+	if v.SurvivesWithout(isDown) {
+		return ""
 	}
-	return ""
+	name := v.GetConfirmers()[slices.IndexFunc(v.GetConfirmers(), isDown)]
+	return fmt.Sprintf("%s does not answer, and may have the only copy of a confirmed write", name)
 }
 
 // send makes another machine the home of a volume.
@@ -101,7 +102,7 @@ func (w World) send(v *copiespb.Volume, to string) {
 		v.Generation++
 		v.WholeSince = v.GetGeneration()
 		v.ConfirmersVersion++
-		v.Confirmers = nil
+		setConfirmers(v, nil, 0)
 		v.Writer = to
 		v.PhaseAt = w.now()
 	case w.needsTakeover(v):

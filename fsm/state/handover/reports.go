@@ -47,7 +47,7 @@ func (w World) recover(v *copiespb.Volume, known uint64) {
 	home := Home(v)
 	v.Snapshots = slices.DeleteFunc(v.Snapshots, awaitsLastRound)
 	v.Generation = known
-	v.Confirmers = nil
+	setConfirmers(v, nil, 0)
 	w.begin(v, forRecovery, home)
 }
 
@@ -87,7 +87,7 @@ func SetConfirmers(v *copiespb.Volume, machine string, req *copiespb.SetConfirme
 			return errs.New(errs.Invalid, "machine %s keeps no copy of volume %s", name, v.GetId())
 		}
 	}
-	v.Confirmers = slices.Compact(slices.Sorted(slices.Values(req.GetConfirmers())))
+	setConfirmers(v, slices.Compact(slices.Sorted(slices.Values(req.GetConfirmers()))), req.GetAcks())
 	v.ConfirmersVersion++
 	return nil
 }
@@ -108,7 +108,7 @@ func (w World) Placed(v *copiespb.Volume, generation uint64, node string) {
 
 // Distrust empties the confirmers of a volume whose row may be old, as after a restore of the servers. It changes v.
 func Distrust(v *copiespb.Volume) {
-	v.Confirmers = nil
+	setConfirmers(v, nil, 0)
 	// The machines may have seen versions that the row has forgotten.
 	v.ConfirmersVersion += maxLeap
 	v.PlacedNode = ""

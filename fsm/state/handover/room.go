@@ -6,7 +6,8 @@ import (
 	"waypoint/api/copiespb"
 )
 
-// Room only orders the machines that could take a volume. It never excludes one, so no takeover waits for room.
+// Room orders the machines that could take a volume. It excludes one only from getting a copy in the place of another,
+// so no takeover waits for room.
 
 // sparePercent is how much of its memory and of its store a machine with room has left after it has taken a group.
 const sparePercent = 15
@@ -62,6 +63,24 @@ func (w World) fitsStore(m Machine, volumes ...*copiespb.Volume) bool {
 		}
 	}
 	return w.BeforeVersion6 || m.Store.shortfall(load) == 0
+}
+
+// reserve takes the room for a new copy of a volume from a machine.
+func (w World) reserve(name string, v *copiespb.Volume) {
+	for i, m := range w.Machines {
+		if m.Name == name && !w.BeforeVersion10 {
+			w.Machines[i].Store = m.Store.Less(Bounded(v.Bytes()))
+		}
+	}
+}
+
+// Arriving returns the bytes of a volume that are yet to reach a holder, and that the report of its store lacks.
+func Arriving(v *copiespb.Volume, h *copiespb.Holder) int64 {
+	hasFiles := h.GetMachine() == v.GetWriter() || slices.Contains(v.GetConfirmers(), h.GetMachine())
+	if hasFiles || h.GetLeaving() || h.GetHolding().GetRound() != nil {
+		return 0
+	}
+	return Bounded(v.Bytes())
 }
 
 // Bounded converts a reported number of bytes. It cuts off what no machine has, so that sums cannot overflow.

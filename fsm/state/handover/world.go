@@ -3,7 +3,8 @@
 //
 // No confirmed write is lost even if a World is wrong about which machines are up. That rests on three rules: a
 // generation has one writer, only that writer sets the confirmers, and the next writer begins either with the old
-// writer's last round or with the newest round of all confirmers after these have refused the old generation.
+// writer's last round or with the newest round among confirmers that have refused the old generation. Those must be so
+// many that each confirmed write is on one of them.
 //
 // It must not know the state's tables, nor how machines take and send rounds.
 package handover
@@ -43,6 +44,8 @@ type World struct {
 	BeforeVersion7 bool
 	// BeforeVersion10 is the same for version 10, and release 0.7.
 	BeforeVersion10 bool
+	// ToleratesTwo is true if a confirmed write should survive the loss of any two machines.
+	ToleratesTwo bool
 	// Machines are the registered machines, sorted by name.
 	Machines []Machine
 	// Mounted has the IDs of the volumes that a deployment mounts.
@@ -66,12 +69,14 @@ type Machine struct {
 	Storable bool // it can have a store
 	Down     bool // the leader has no contact with it
 	Lost     bool // it has been down for long enough for a takeover
+	GivenUp  bool // it has failed for so long that other machines get copies in the place of its own
 	Emptied  bool // its drain asks all containers to leave
 	Working  bool // it can take work: it is not drained, and its runner is attached
 	Spare    bool // it leads the swarm, and so should write to no volume
 	Holds    int  // how many volumes it keeps
 	Writes   int  // how many volumes it writes to
 	Store    Space
+	Zone     string // empty if it has no such label
 	Traits   placement.Machine
 	// Unreached are the machines to which it cannot send a round.
 	Unreached []string

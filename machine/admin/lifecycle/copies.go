@@ -16,7 +16,7 @@ func (d departure) planCopies(s *Summary, record *volumepb.Volume) bool {
 	leaves := func(machine string) bool { return slices.Contains(d.hosts, machine) && !d.removed }
 	stays := func(h *copiespb.Holder) bool { return !leaves(h.GetMachine()) && !h.GetLeaving() }
 	hasCopy := slices.ContainsFunc(v.GetHolders(), stays)
-	canTakeOver := len(v.GetConfirmers()) > 0 && !slices.ContainsFunc(v.GetConfirmers(), func(machine string) bool {
+	canTakeOver := v.SurvivesWithout(func(machine string) bool {
 		return leaves(machine) || !d.cluster.Machine(machine).GetUp()
 	})
 	switch {
@@ -69,25 +69,40 @@ func (c *Cluster) copiesBeside(plain *volumepb.Volume) string {
 
 // IsStranded reports whether the writer of a volume was removed, and no copy can take over without the user's consent.
 func IsStranded(v *copiespb.Volume) bool {
-	isGone := func(machine string) bool { return v.Holder(machine) == nil }
-	if v == nil || v.GetRemoved() || !isGone(v.GetWriter()) {
-		return false
-	}
-	h := v.GetHandover()
-	if v.GetPhase() == copiespb.Volume_PHASE_HANDOVER && h.GetRound() != nil {
-		return isGone(h.GetSource())
-	}
-	isAccepted := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER && h.GetReason() == copiespb.Handover_REASON_FORCED
-	return !isAccepted && (len(v.GetConfirmers()) == 0 || slices.ContainsFunc(v.GetConfirmers(), isGone))
+	return isStrandedWithout(v, func(string) bool { return false })
 }
 
-// Takeovers returns the commands that bring back the volumes for which IsStranded is true.
+// isStrandedWithout is IsStranded for as long as some further machines do not answer.
+func isStrandedWithout(v *copiespb.Volume, isDown func(machine string) bool) bool {
+	if v == nil || v.GetRemoved() || v.Holder(v.GetWriter()) != nil {
+		return false
+	}
+
+	isMissing := func(machine string) bool { return v.Holder(machine) == nil || isDown(machine) }
+	h := v.GetHandover()
+	if v.GetPhase() == copiespb.Volume_PHASE_HANDOVER && h.GetRound() != nil {
+		return isMissing(h.GetSource())
+	}
+	isAccepted := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER && h.GetReason() == copiespb.Handover_REASON_FORCED
+	return !isAccepted && !v.SurvivesWithout(isMissing)
+}
+
+// Takeovers returns the commands that bring back the volumes whose writer was removed, and which no copy takes over.
 func (c *Cluster) Takeovers() (todos []*Todo) {
-	for _, record := range c.StrandedVolumes() {
+	isDown := func(machine string) bool { return !c.Machine(machine).GetUp() }
+	for _, record := range c.Volumes {
+		v := record.GetCopies()
+		if !isStrandedWithout(v, isDown) {
+			continue
+		}
+
 		ref := VolumeRef(record)
+		text := fmt.Sprintf("The apps with volume %s stay down", path(ref))
+		if !IsStranded(v) {
+			text += " until the machines with its copies are back"
+		}
 		todos = append(todos, &Todo{
-			Text: fmt.Sprintf("The apps with volume %s stay down. To go on with its newest remaining copy, "+
-				"which may lack confirmed writes, run:", path(ref)),
+			Text:     text + ". To go on with its newest remaining copy, which may lack confirmed writes, run:",
 			Commands: []string{fmt.Sprintf("waypoint volume move %s -accept-loss %s", ref.GetApp(), scopeFlags(ref))},
 		})
 	}

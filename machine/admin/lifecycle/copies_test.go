@@ -78,6 +78,10 @@ func TestRecoveryNeverTrustsTheRemainingCopy(t *testing.T) {
 	if todos := c.Takeovers(); len(todos) > 0 {
 		t.Errorf("a volume whose confirmer takes over needs %v", todos[0])
 	}
+	c.switchOff("a")
+	if todos := c.Takeovers(); len(todos) != 1 || !strings.Contains(todos[0].Text, "until the machines with its copies are back") {
+		t.Errorf("with a confirmer that is off, the user is to do %v", todos)
+	}
 	for _, confirmers := range [][]string{nil, {"a", "c"}} {
 		v.Confirmers = confirmers
 		const want = "waypoint volume move pages -accept-loss -project=shop -workspace=default"
