@@ -83,19 +83,20 @@ func whenStarted(env *cli.Env, conn *cli.Connection, scope *cli.Scope, run datab
 func databaseRepairCommand() *cli.Command {
 	f := cli.NewFlags()
 	var force bool
-	f.Bool(&force, "force", "let the last member continue alone, even if it may be missing confirmed writes")
+	f.Bool(&force, "force", "go on without the members that have failed, even if the others may be missing confirmed writes")
 	opts := newDatabaseJobFlags(f)
 	return &cli.Command{
 		Synopsis: "Add or replace the missing members of a database",
 		Args:     "[NAME]",
-		Help: `A member is one of a database's containers. If a member's machine has left the swarm, the member moves
-to a free machine, or is removed if there is none. Members on machines that are only down or drained are kept. Once
-the cluster has three machines, a database with fewer than three members gets more, unless its database block sets
-members = 1. The "machine" commands do all this for you. This command also starts a database that was stopped when a
-restore replaced it.
+		Help: `A member is one of a database's containers. If a member's machine has left the swarm, or has failed for five
+minutes, a free machine gets a member in its place. If the primary has no replica left, that happens at once. A database
+with too few members gets more: three with three machines, and four with five servers, unless its database block sets
+members. The cluster does all this by itself. This command also starts a database that was stopped when a restore
+replaced it.
 
-If only one member is left and it has all confirmed writes, it accepts writes alone. If it may be missing some, the
-command fails. In that case, bring another machine back, restore a backup, or accept the loss with -force.
+If only one member is left and it has all confirmed writes, it accepts writes alone. If the members that run may be
+missing some, the command fails. In that case, bring another machine back, restore a backup, or accept the loss with
+-force.
 
 ` + databaseHelp,
 		Examples: `waypoint database repair

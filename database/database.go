@@ -31,8 +31,28 @@ const (
 	SupervisorPath = "/.waypoint/waypoint-member"
 )
 
-// FullMembers is how many members a database needs to survive the loss of one.
-const FullMembers = 3
+const (
+	// FullMembers is how many members a database needs to survive the loss of one.
+	FullMembers = 3
+	// MembersForTwo is how many it needs to survive the loss of any two: a write is on three of them, and the primary
+	// that is left needs a replica.
+	MembersForTwo = 4
+	// MaxMembers leaves room for a successor beside the member that it replaces.
+	MaxMembers = MembersForTwo + 1
+)
+
+// Size returns how many members a database should have in a swarm of some machines, whether these are up or not.
+//
+// A database that survives two failures stays so while it has the machines. Otherwise it would lose a member each time
+// that one of five servers is replaced.
+func Size(spec *databasepb.Spec, traits Traits, machines, toleratedFailures int) int {
+	isLarge := toleratedFailures >= 2 || spec.GetPlacement().GetSyncReplicas() >= 2
+	optsOut := spec.GetWantedMembers() == FullMembers || traits.Asynchronous
+	if isLarge && !optsOut && machines >= MembersForTwo {
+		return MembersForTwo
+	}
+	return FullMembers
+}
 
 // SupervisorRevision rises with each release, so that no fix depends on somebody raising it. The next job then adds
 // waypoint-member and the entrypoint to the images that have older ones, and restarts the members. All releases up to
@@ -42,7 +62,7 @@ func SupervisorRevision() int { return release.Ordinal(version.Release) }
 // The actions of Script. An action that fails exits with a code other than 0, and says why on standard error.
 const (
 	// ActionStart is the container's command. The variables MEMBER and, in a swarm, TASK name the member. MEMBER_HOSTS
-	// has the host names of members 1 to 3.
+	// has the host names of all members that the database can have.
 	ActionStart = "start"
 	// ActionTest restores the backups beside the data and checks them. It runs on any member.
 	ActionTest = "test"
@@ -124,9 +144,9 @@ type Engine interface {
 	Traits() Traits
 	// Files returns the configuration of all members, by paths in ConfigDir. Members get SIGHUP after a change.
 	Files(db *databasepb.Database, secrets *databasepb.Secrets, lock Lock) map[string]string
-	// DrainFiles returns further files, which keep the draining member from taking over, and prefer the others to the
-	// one on the spare machine. The names may be empty.
-	DrainFiles(db *databasepb.Database, draining, spare string) map[string]string
+	// DrainFiles returns further files, which keep the draining members from taking over, and prefer the others to the
+	// one on the spare machine. That name may be empty.
+	DrainFiles(db *databasepb.Database, draining []string, spare string) map[string]string
 	// Settings returns what the members must agree on, see ActionConfigure. A database becomes synchronous when it has
 	// a replica.
 	Settings(spec *databasepb.Spec, synchronous bool) string

@@ -40,14 +40,14 @@ func (w work) keeping(retention time.Duration) work {
 	return w
 }
 
-// due returns what a database needs now. The member named draining, if any, is about to stop. checkArchive says that it
+// due returns what a database needs now. The members named in draining are about to stop. checkArchive says that it
 // is time to look whether the database's changes reach the backups.
-func due(status *databasepb.Status, draining string, now time.Time, checkArchive bool) []work {
+func due(status *databasepb.Status, draining []string, now time.Time, checkArchive bool) []work {
 	primary := status.With(databasepb.Role_ROLE_PRIMARY)
 	if status.GetDatabase().GetState() != databasepb.State_STATE_READY || primary.GetInstanceId() == "" {
 		return nil
 	}
-	if draining != "" && draining == primary.GetMember().GetName() && members.CanHandOver(status) {
+	if slices.Contains(draining, primary.GetMember().GetName()) && members.CanHandOver(status) {
 		return []work{{instance: primary.GetInstanceId(), action: database.ActionSwitchover}}
 	}
 	if status.GetDatabase().GetSpec().GetDisposable() {
@@ -91,7 +91,7 @@ func dueBackup(db *databasepb.Database, primary *databasepb.MemberStatus, now ti
 }
 
 // dueTest returns a restore test, or nothing.
-func dueTest(status *databasepb.Status, draining string, now time.Time) []work {
+func dueTest(status *databasepb.Status, draining []string, now time.Time) []work {
 	backups := status.GetDatabase().GetBackups()
 	testedAt := backups.GetStatus().GetTestedAt().AsTime()
 	failedAt := backups.GetStatus().GetTestFailure().GetAt().AsTime()
@@ -111,7 +111,7 @@ func dueTest(status *databasepb.Status, draining string, now time.Time) []work {
 	// A replica spares the primary, and tests its own copy of backups that have no bucket.
 	staying := &databasepb.Status{Members: slices.Clone(status.GetMembers())}
 	staying.Members = slices.DeleteFunc(staying.Members, func(m *databasepb.MemberStatus) bool {
-		return draining != "" && m.GetMember().GetName() == draining
+		return slices.Contains(draining, m.GetMember().GetName())
 	})
 	tester := cmp.Or(
 		staying.With(databasepb.Role_ROLE_REPLICA).GetInstanceId(),

@@ -58,7 +58,7 @@ func TestWhatIsDue(t *testing.T) {
 		}
 		c.change(s, s.Database.Backups)
 		var got []string
-		for _, w := range due(s, "", now, c.check) {
+		for _, w := range due(s, nil, now, c.check) {
 			got = append(got, strings.Join(append([]string{w.instance, w.action}, w.args...), " "))
 		}
 		if strings.Join(got, ", ") != c.want {
@@ -84,7 +84,7 @@ func TestADrainedMemberHandsOverAndGetsNoTest(t *testing.T) {
 	check := func(draining, want string) {
 		t.Helper()
 		var got []string
-		for _, w := range due(status, draining, time.Now(), false) {
+		for _, w := range due(status, strings.Fields(draining), time.Now(), false) {
 			got = append(got, w.instance+" "+w.action)
 		}
 		if strings.Join(got, ", ") != want {

@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config) error {
 		for _, db := range list {
 			// The check also lets backups expire, and takes no retention.
 			checkArchive := now.Sub(m.checkedAt[db.GetId()]) >= archiveEvery && ahead < 24*time.Hour
-			draining := members.Draining(tx, db).GetName()
+			draining := members.Draining(tx, db)
 			for _, w := range due(members.Status(tx, db, now), draining, now, checkArchive) {
 				if tx.Instance(w.instance).GetNodeId() == cfg.NodeID {
 					m.start(ctx, db, w.keeping(state.DatabaseRetention(tx, db, now)+ahead), now)

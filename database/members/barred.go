@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"waypoint/api/copiespb"
+	"waypoint/api/databasepb"
 	"waypoint/api/lockpb"
 	"waypoint/database/postgres"
 	"waypoint/fsm/state"
@@ -11,15 +12,18 @@ import (
 
 // A primary keeps its lock for as long as it reaches a server. On a machine that cannot replicate, it would then confirm
 // no write, and keep the others from taking over. So it is barred from the lock. That loses no write which it has
-// confirmed with a synchronous replica, because only that replica is promoted.
+// confirmed with a synchronous replica, because only such a replica is promoted.
 
 // IsBarred reports whether a key would give the lock of a database to a member that may not have it.
 func IsBarred(tx *state.Tx, databaseID string, key, value []byte) bool {
 	if !postgres.IsLeaderKey(string(key)) {
 		return false
 	}
-	member := Draining(tx, tx.Database(databaseID))
-	return member != nil && member.GetName() == string(value) && cannotReplicate(tx, member.GetHost())
+
+	all := tx.Database(databaseID).GetSpec().GetPlacement().GetMembers()
+	return len(all) > 1 && slices.ContainsFunc(all, func(m *databasepb.Member) bool {
+		return m.GetName() == string(value) && cannotReplicate(tx, m.GetHost())
+	})
 }
 
 // BarredLeases returns the leases with which members on a machine hold locks that they may not have.

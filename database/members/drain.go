@@ -14,19 +14,19 @@ import (
 // moments, so under load even a replica that keeps up shows some lag.
 const caughtUpBytes = 16 << 20
 
-// Draining returns the member of a database whose machine is being drained or is drained, or nil. That member gives up
-// its roles. The only member of a database has nobody to give them to.
-func Draining(tx *state.Tx, db *databasepb.Database) *databasepb.Member {
+// Draining returns the names of a database's members whose machines are being drained or are drained. These give up
+// their roles. The only member of a database has nobody to give them to.
+func Draining(tx *state.Tx, db *databasepb.Database) (names []string) {
 	all := db.GetSpec().GetPlacement().GetMembers()
 	if len(all) < 2 {
 		return nil
 	}
 	for _, member := range all {
 		if tx.MachineStatus(member.GetHost()).Evacuating {
-			return member
+			names = append(names, member.GetName())
 		}
 	}
-	return nil
+	return names
 }
 
 // onSpare returns the name of a database's member on the spare machine, or "".

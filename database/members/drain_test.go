@@ -116,6 +116,10 @@ func TestNeedsRepair(t *testing.T) {
 		{"one by choice", "a", "a b c", 1, false},
 		{"one, perhaps by choice", "a", "a b c", unknown, false},
 		{"a successor", "a b", "a b d", 3, true},
+		{"five servers", "a b c", "a b c d e", 0, true},
+		{"three by choice among five", "a b c", "a b c d e", 3, false},
+		{"four among five", "a b c d", "a b c d e", 0, false},
+		{"four, and then three by choice", "a b c d", "a b c d e", 3, true},
 	} {
 		spec := &databasepb.Spec{Placement: &databasepb.Placement{Swarm: "s"}}
 		if c.wanted != unknown {
@@ -125,11 +129,13 @@ func TestNeedsRepair(t *testing.T) {
 			spec.Placement.Members = append(spec.Placement.Members, &databasepb.Member{Host: host})
 		}
 		db := &databasepb.Database{State: databasepb.State_STATE_READY, Spec: spec}
-		if got := NeedsRepair(db, strings.Fields(c.hosts)); got != c.want {
+		hosts := strings.Fields(c.hosts)
+		tolerated := (len(hosts) - 1) / 2
+		if got := NeedsRepair(db, hosts, tolerated); got != c.want {
 			t.Errorf("%s: got %t", c.name, got)
 		}
 		db.State = databasepb.State_STATE_CREATING
-		if NeedsRepair(db, strings.Fields(c.hosts)) {
+		if NeedsRepair(db, hosts, tolerated) {
 			t.Errorf("%s: a database without data needs a repair", c.name)
 		}
 	}

@@ -56,7 +56,7 @@ func Config(
 		effective.Spec.BlockedBy = ""
 	}
 	files := engine.Files(effective, secrets, lock)
-	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db).GetName(), onSpare(tx, db)))
+	maps.Copy(files, engine.DrainFiles(db, Draining(tx, db), onSpare(tx, db)))
 	if store := db.GetSpec().GetStore(); store.GetGateway() {
 		// Files are written in the order of their names, so this one follows all others that describe the store.
 		files["store-path"] = store.GetPath() + "\n"

@@ -2,6 +2,7 @@ package members
 
 import (
 	"slices"
+	"time"
 
 	"waypoint/api/databasepb"
 	"waypoint/api/jobpb"
@@ -11,13 +12,14 @@ import (
 	"waypoint/fsm/state"
 )
 
-// NeedsRepair reports whether a database has a member on a machine that was removed, or may have more members and
-// there are machines for them. hosts names all machines of the swarm, also those that are off or drained.
-func NeedsRepair(db *databasepb.Database, hosts []string) bool {
-	placement := db.GetSpec().GetPlacement()
-	if db.GetState() != databasepb.State_STATE_READY || placement.GetSwarm() == "" || db.IsStopped() {
+// NeedsRepair reports whether a database has a member on a machine that was removed, or another number of members than
+// it should have. hosts names all machines of the swarm, also those that are off or drained.
+func NeedsRepair(db *databasepb.Database, hosts []string, toleratedFailures int) bool {
+	if !isRepairable(db) {
 		return false
 	}
+
+	placement := db.GetSpec().GetPlacement()
 	remaining := 0
 	for _, member := range placement.GetMembers() {
 		if slices.Contains(hosts, member.GetHost()) {
@@ -30,15 +32,41 @@ func NeedsRepair(db *databasepb.Database, hosts []string) bool {
 	case remaining < len(placement.GetMembers()):
 		return true
 	}
-	return db.GetSpec().MayGrow() && remaining < database.FullMembers && len(hosts) >= database.FullMembers
+
+	size := database.Size(db.GetSpec(), engines.TraitsOf(db), len(hosts), toleratedFailures)
+	return db.GetSpec().MayGrow() && remaining != size && len(hosts) >= size
 }
 
-// Repairs returns a job for each database that needs a repair, unless such a job is queued or running.
-func Repairs(tx *state.Tx) []*jobpb.Spec {
-	hosts := swarmHosts(tx)
+func isRepairable(db *databasepb.Database) bool {
+	isInSwarm := db.GetSpec().GetPlacement().GetSwarm() != ""
+	return db.GetState() == databasepb.State_STATE_READY && isInSwarm && !db.IsStopped()
+}
+
+// needsRebuild reports whether a member of a database is on a machine that is given up, and can get a successor.
+func needsRebuild(tx *state.Tx, db *databasepb.Database, hosts *databasepb.Hosts, now time.Time) bool {
+	all := db.GetSpec().GetPlacement().GetMembers()
+	isGivenUp := func(m *databasepb.Member) bool { return hosts.Machine(m.GetHost()).GetGivenUp() }
+	if !isRepairable(db) || len(all) < database.FullMembers || engines.TraitsOf(db).Asynchronous || !slices.ContainsFunc(all, isGivenUp) {
+		return false
+	}
+
+	isFree := func(h *databasepb.Host) bool {
+		isThere := func(m *databasepb.Member) bool { return m.GetHost() == h.GetName() }
+		return !h.GetFailed() && tx.MachineStatus(h.GetName()).Schedulable && !slices.ContainsFunc(all, isThere)
+	}
+	hasSuccessor := len(all) > database.Size(db.GetSpec(), engines.TraitsOf(db), len(hosts.GetMachines()), int(hosts.GetToleratedFailures()))
+	hasSource := Status(tx, db, now).With(databasepb.Role_ROLE_PRIMARY) != nil
+	return hasSource && (hasSuccessor || slices.ContainsFunc(hosts.GetMachines(), isFree))
+}
+
+// Repairs returns a job for each database that needs a repair, unless such a job is queued or running. Unless the cluster
+// is calm, only the members on machines that are given up count.
+func Repairs(tx *state.Tx, now time.Time, isCalm bool) []*jobpb.Spec {
+	inSwarm, hosts := swarmHosts(tx), Hosts(tx, now)
 	var specs []*jobpb.Spec
 	for _, db := range tx.Databases(nil) {
-		if (NeedsRepair(db, hosts) || lacksSynchrony(tx, db)) && !isBeingRepaired(tx, db) {
+		isDue := isCalm && (NeedsRepair(db, inSwarm, tx.ToleratedFailures()) || lacksSynchrony(tx, db))
+		if (isDue || needsRebuild(tx, db, hosts, now)) && !isBeingRepaired(tx, db) {
 			specs = append(specs, RepairSpec(db))
 		}
 	}

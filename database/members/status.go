@@ -126,8 +126,14 @@ func summarize(status *databasepb.Status) (text string, healthy bool) {
 		return "1 member, on " + primary.GetMember().GetHost(), true
 	}
 	text = fmt.Sprintf("%d of %d members, primary on %s", total-len(problems), total, primary.GetMember().GetHost())
-	if status.With(engines.TraitsOf(status.GetDatabase()).Standby()) == nil {
+	inSync := status.Count(engines.TraitsOf(status.GetDatabase()).Standby())
+	wanted := int(status.GetDatabase().GetSpec().GetPlacement().GetSyncReplicas())
+	staying := slices.DeleteFunc(slices.Clone(status.GetMembers()), (*databasepb.MemberStatus).GetDraining)
+	switch {
+	case inSync == 0:
 		problems = append(problems, "no replica is in sync")
+	case inSync < min(wanted, len(staying)-1) && len(problems) == 0:
+		problems = append(problems, fmt.Sprintf("only %d of %d replicas is in sync", inSync, wanted))
 	}
 	return withProblems(text), len(problems) == 0
 }

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -86,16 +87,17 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	return files
 }
 
-// DrainFiles implements database.Engine. Each member links its own file into Patroni's configuration. Only the
+// DrainFiles implements database.Engine. Each member links its own file into Patroni's configuration. Only a
 // synchronous replica is ever promoted, so the tag nosync is enough. The tag nofailover would also forbid the promotion
 // of a replica that is still the synchronous one, and so the only one that has all writes.
 //
 // A current Patroni makes the replica with the highest sync_priority the synchronous one. The default is 1.
-func (Engine) DrainFiles(db *databasepb.Database, draining, spare string) map[string]string {
+func (Engine) DrainFiles(db *databasepb.Database, draining []string, spare string) map[string]string {
 	files := map[string]string{}
 	for _, m := range db.GetSpec().GetPlacement().GetMembers() {
-		tags := object{"nosync": m.GetName() == draining}
-		if spare != "" && m.GetName() != spare && m.GetName() != draining {
+		isDraining := slices.Contains(draining, m.GetName())
+		tags := object{"nosync": isDraining}
+		if spare != "" && m.GetName() != spare && !isDraining {
 			tags["sync_priority"] = 2
 		}
 		files["tags/"+m.GetName()+".yml"] = encode(object{"tags": tags})

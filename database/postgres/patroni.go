@@ -53,7 +53,7 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 		// The synchronous replica has all confirmed writes, and must take over however many unconfirmed ones it lacks.
 		maxLag = 1 << 60
 	}
-	return object{
+	config := object{
 		// The ttl is the shortest that Patroni allows. It must cover loop_wait and twice retry_timeout. Package
 		// database/supervisor/witness ends the lock of a lost primary sooner.
 		"ttl":           20,
@@ -73,6 +73,13 @@ func dynamicConfig(spec *databasepb.Spec, synchronous bool) object {
 			"parameters": parameters,
 		},
 	}
+
+	// Patroni waits for fewer replicas while there are no more, and for one even then. It promotes any of them.
+	// See https://patroni.readthedocs.io/en/latest/replication_modes.html#synchronous-replication-factor.
+	if count := spec.GetPlacement().GetSyncReplicas(); count > 1 {
+		config["synchronous_node_count"] = count
+	}
+	return config
 }
 
 func fixedParameters() object {

@@ -1,8 +1,8 @@
 // Package postgres is the database engine "postgres". PostgreSQL replicates, Patroni decides who is the primary, with
 // the servers' lock in the place of etcd, and pgBackRest backs up.
 //
-// With several members, replication is synchronous and strict: no write is confirmed before two machines have it, and
-// only the replica that has all confirmed writes is promoted.
+// With several members, replication is synchronous and strict: no write is confirmed before two machines have it, or
+// three with four members, and only a replica that has all confirmed writes is promoted.
 package postgres
 
 import (

@@ -92,9 +92,9 @@ func (e Engine) Files(db *databasepb.Database, secrets *databasepb.Secrets, lock
 	return files
 }
 
-// DrainFiles implements database.Engine. The supervisor reads the file.
-func (Engine) DrainFiles(_ *databasepb.Database, draining, _ string) map[string]string {
-	return map[string]string{"draining": draining + "\n"}
+// DrainFiles implements database.Engine. The supervisor reads the file, and knows only one name.
+func (Engine) DrainFiles(_ *databasepb.Database, draining []string, _ string) map[string]string {
+	return map[string]string{"draining": cmp.Or(draining...) + "\n"}
 }
 
 // assignments returns lines for a shell.

@@ -17,6 +17,7 @@ import (
 	"waypoint/database/members"
 	"waypoint/errs"
 	"waypoint/fsm/state"
+	"waypoint/internal/access"
 	"waypoint/rpc/call"
 	"waypoint/rpc/names"
 )
@@ -66,7 +67,17 @@ func (s *Service) ListDatabases(
 	now := s.cfg.Now()
 	status := func(db *databasepb.Database) *databasepb.Status { return members.Status(tx, db, now) }
 	answer.Databases, answer.NextPageToken, err = call.Page(req, tx.Databases(ref), status)
-	return answer, err
+	if err != nil || commandpb.JobOf(call.From(ctx).TokenID) == nil {
+		return answer, err
+	}
+
+	// A job sees only its own project, and learns no more of the others than how many members each machine has.
+	everything, err := s.cfg.State.Read(call.With(ctx, &call.Info{Scope: access.Everything(), Stale: true}))
+	if err != nil {
+		return nil, err
+	}
+	answer.Hosts = members.Hosts(everything, now)
+	return answer, nil
 }
 
 // GetSecrets returns all secrets of a database.
@@ -151,5 +162,9 @@ func (s *Service) ReportContainer(
 	// A database that the cluster does not know keeps its data: the servers may have been restored or replaced.
 	destroying := db.GetState() == databasepb.State_STATE_DESTROYING
 	destroyed := deployment.GetDatabase() && deployment.GetStatus() == deploymentpb.Status_STATUS_DESTROYED
-	return &databasepb.ReportContainerResponse{Destroyed: destroying || destroyed}, nil
+
+	// The old data of a replaced member is the last resort of a database that has lost its primary.
+	isVacated := db.GetSpec().GetPlacement().IsVacated(tx.Token(call.From(ctx).TokenID).GetHost())
+	isSurplus := isVacated && members.Status(tx, db, s.cfg.Now()).With(databasepb.Role_ROLE_PRIMARY) != nil
+	return &databasepb.ReportContainerResponse{Destroyed: destroying || destroyed || isSurplus}, nil
 }

@@ -214,3 +214,35 @@ func TestAMemberThatHasEndedLosesItsLock(t *testing.T) {
 	must.NoError(t, err)
 	report(s.req.GetId(), "", true)
 }
+
+func TestAFormerMemberKeepsItsDataWhileTheDatabaseHasNoPrimary(t *testing.T) {
+	s := newShop(t)
+	s.start(t)
+	s.req.Spec.Placement.Vacated = []string{"n4"}
+	s.apply(t)
+	isToDelete := func(host string) bool {
+		t.Helper()
+		row, text := s.Token(authpb.TokenKind_TOKEN_KIND_RUNNER, "runner")
+		row.Host = host
+		s.Change(func(tx *state.WriteTx) { state.Put(tx, row) })
+
+		answer, err := s.as(text).ReportContainer(t.Context(), &databasepb.ReportContainerRequest{Id: s.req.GetId()})
+		must.NoError(t, err)
+		return answer.GetDestroyed()
+	}
+
+	if former, present := isToDelete("n4"), isToDelete("n2"); !former || present {
+		t.Errorf("the former member deletes its data: %t, and a present one: %t; want only the former", former, present)
+	}
+
+	s.publish(t, "members/db-1", `{"role": "replica", "state": "stopped"}`, 1)
+	s.publish(t, "leader", "", 1)
+	if isToDelete("n4") {
+		t.Error("the former member deletes its data although the database has no primary")
+	}
+
+	// The runner of this job reports no release, and its proxies would not know the successor.
+	if _, err := s.job.ApplyDatabase(t.Context(), s.req); !errs.Is(errs.FromStatus(err), errs.Conflict) {
+		t.Errorf("the change of the database by an old runner = %v, want a conflict", err)
+	}
+}

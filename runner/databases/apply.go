@@ -148,15 +148,9 @@ func (j *Job) Apply(ctx context.Context, block *projectfile.Database, rebuild bo
 
 // create returns a new database without a spec. It is not recorded yet.
 func (j *Job) create(ctx context.Context, name string, engine database.Engine) (*target, error) {
-	pool, err := containers.FindPool(ctx, j.LeakyHosts...)
-	if err == nil && pool.Swarm != "" {
-		// The first member becomes the primary.
-		pool.PutLast(swarm.Spare(runnerpb.NewRunnerServiceClient(j.Conn))(ctx))
-	}
-	return &target{
+	t := &target{
 		Job:    j,
 		engine: engine,
-		pool:   pool,
 		db:     &databasepb.Database{Id: ids.New(), App: j.ref(name), State: databasepb.State_STATE_CREATING},
 		secrets: &databasepb.Secrets{
 			EntrypointToken:     token.New().Text(ids.New()),
@@ -165,7 +159,15 @@ func (j *Job) create(ctx context.Context, name string, engine database.Engine) (
 			AdminPassword:       rand.Text(),
 			ReplicationPassword: rand.Text(),
 		},
-	}, err
+	}
+	if err := t.findMachines(ctx); err != nil {
+		return nil, err
+	}
+
+	if t.pool.Swarm != "" {
+		t.spare = swarm.Spare(runnerpb.NewRunnerServiceClient(j.Conn))(ctx)
+	}
+	return t, nil
 }
 
 // setStore gives the database a path of its own in its bucket, and sets the store's secrets. The recorded keys stay if

@@ -97,7 +97,11 @@ func (t *target) proxyConfig() string { return database.ProxyConfig(t.engine, t.
 // memberHosts returns the host names of all members that the database can have. So adding a member restarts neither a
 // member nor a proxy.
 func (t *target) memberHosts() (hosts []string) {
-	for i := range database.FullMembers {
+	count := database.MaxMembers
+	if t.engine.Traits().Asynchronous {
+		count = database.FullMembers // Redis counts these names for its quorum.
+	}
+	for i := range count {
 		hosts = append(hosts, t.containers().Host(t.memberName(i)))
 	}
 	return hosts
@@ -120,7 +124,7 @@ func (t *target) differences(ctx context.Context) (missing, outdated []*database
 		return nil, nil, err
 	}
 	for _, m := range t.db.GetSpec().GetPlacement().GetMembers() {
-		if !slices.Contains(t.pool.Machines, containers.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
+		if !slices.Contains(t.usableMachines(), containers.Machine{ID: m.GetMachine(), Host: m.GetHost(), Ready: true}) {
 			continue
 		}
 		exists, same, err := t.containers().Has(ctx, t.describe(m))
@@ -176,21 +180,28 @@ func (t *target) restart(ctx context.Context, status *databasepb.Status, list []
 	return err
 }
 
-// synchronize makes writes wait for a replica, as soon as the database has a replica.
+// synchronize makes writes wait for a replica, as soon as the database has a replica, and for two if the spec says so.
 func (t *target) synchronize(ctx context.Context) (*databasepb.Status, error) {
 	status, err := t.Find(ctx, t.db.Name())
-	if err != nil || t.engine.Traits().Asynchronous || status.GetSynchronous() {
+	if err != nil || t.engine.Traits().Asynchronous || status.With(databasepb.Role_ROLE_PRIMARY) == nil {
 		return status, err
 	}
-	if status.With(databasepb.Role_ROLE_REPLICA) == nil || status.With(databasepb.Role_ROLE_PRIMARY) == nil {
+
+	isInSync := func(s *databasepb.Status) bool {
+		staying := slices.DeleteFunc(serving(s), (*databasepb.MemberStatus).GetDraining)
+		wanted := min(int(t.db.GetSpec().GetPlacement().GetSyncReplicas()), len(staying)-1)
+		return s.Count(databasepb.Role_ROLE_SYNC_REPLICA) == max(wanted, 1)
+	}
+	canChange := status.With(databasepb.Role_ROLE_REPLICA) != nil || status.Count(databasepb.Role_ROLE_SYNC_REPLICA) > 1
+	isSettled := len(status.GetMembers()) <= database.FullMembers && status.Count(databasepb.Role_ROLE_SYNC_REPLICA) <= 1
+	if !canChange || (status.GetSynchronous() && (isSettled || isInSync(status))) {
 		return status, nil
 	}
+
 	if err := t.configure(ctx, status, true); err != nil {
 		return nil, err
 	}
-	return t.await(ctx, "a replica is in sync", nil, func(s *databasepb.Status) bool {
-		return s.With(databasepb.Role_ROLE_SYNC_REPLICA) != nil
-	})
+	return t.await(ctx, "its replicas are in sync", nil, isInSync)
 }
 
 func (t *target) configure(ctx context.Context, status *databasepb.Status, synchronous bool) error {

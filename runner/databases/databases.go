@@ -102,6 +102,8 @@ type target struct {
 	engine  database.Engine
 	secrets *databasepb.Secrets
 	pool    *containers.Pool
+	hosts   *databasepb.Hosts // nil with servers of release 0.7
+	spare   string            // the machine that should not get the first member of a new database
 
 	// status is what the members reported when the job opened the database.
 	status     *databasepb.Status
@@ -171,8 +173,19 @@ func (j *Job) newTarget(ctx context.Context, status *databasepb.Status, secrets 
 		earlierImage:  spec.GetBaseImage(),
 	}
 	t.hideSecrets()
-	t.pool, err = containers.FindPool(ctx, j.LeakyHosts...)
-	return t, err
+	return t, t.findMachines(ctx)
+}
+
+// findMachines asks the engine and the cluster where members can be.
+func (t *target) findMachines(ctx context.Context) error {
+	answer, err := t.api().ListDatabases(ctx, &databasepb.ListDatabasesRequest{App: t.db.GetApp()})
+	if err != nil {
+		return err
+	}
+
+	t.hosts = answer.GetHosts()
+	t.pool, err = containers.FindPool(ctx, t.LeakyHosts...)
+	return err
 }
 
 // primary returns the ID of the instance that was the primary when the job opened the database, or "".

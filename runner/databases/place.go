@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -12,6 +13,7 @@ import (
 
 	"waypoint/api/databasepb"
 	"waypoint/database"
+	"waypoint/database/engines"
 	"waypoint/errs"
 	"waypoint/runner/databases/containers"
 	"waypoint/runner/plugin"
@@ -20,9 +22,11 @@ import (
 // place returns where the members are to be. They stay where they are, also while their machines are down. A member
 // whose machine has left the swarm moves to a free machine. The database gets three members as soon as there are
 // machines for them, unless wanted is 1. If wanted is 0, the block does not say how many members there are.
+//
+// Only a new database gets a fourth member here. No deployment should wait until a repair has copied the data to one.
 func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Placement, error) {
-	p := &databasepb.Placement{Swarm: t.pool.Swarm, ProxyIp: old.GetProxyIp()}
-	free := slices.DeleteFunc(slices.Clone(t.pool.Machines), func(m containers.Machine) bool { return !m.Ready })
+	p := &databasepb.Placement{Swarm: t.pool.Swarm, ProxyIp: old.GetProxyIp(), Vacated: old.GetVacated()}
+	free := t.usableMachines()
 	var lost []*databasepb.Member
 	for _, m := range old.GetMembers() {
 		m = proto.CloneOf(m)
@@ -51,41 +55,102 @@ func (t *target) place(old *databasepb.Placement, wanted int) (*databasepb.Place
 		return nil, errs.New(errs.Unavailable, `no machine of the swarm takes tasks: see "docker node ls"`)
 	}
 	for _, m := range lost[:min(len(lost), len(free))] {
+		t.rank(free, p)
 		t.printf("%s moves from %s, which has left the swarm, to %s", m.GetName(), m.GetHost(), free[0].Host)
 		m.Machine = free[0].ID
 		m.Host = free[0].Host
 		free = free[1:]
 	}
+
 	count := max(1, existing)
 	if wanted != 1 && existing+len(free) >= database.FullMembers {
-		count = database.FullMembers
+		count = max(existing, database.FullMembers)
+	}
+	if wanted != 1 && existing == 0 && count > 1 {
+		count = min(t.size(old), len(free))
 	}
 	for len(p.Members) < count {
-		added := &databasepb.Member{Name: t.unusedName(p), Machine: free[0].ID, Host: free[0].Host}
-		p.Members = append(p.Members, added)
+		t.rank(free, p)
+		t.addMember(p, free[0])
 		free = free[1:]
 	}
-	slices.SortStableFunc(p.Members, func(a, b *databasepb.Member) int { return strings.Compare(a.Name, b.Name) })
+	p.SyncReplicas = syncReplicas(len(p.Members), t.size(old))
 	return p, t.chooseNetwork(p, old)
 }
 
-// placeBeside gives a new database as many members as the one that it is to replace. If too few machines are ready for
-// that, it counts on those of the other database that are down.
+// usableMachines returns the machines that can start a member now. The swarm takes longer than the cluster to miss one.
+func (t *target) usableMachines() []containers.Machine {
+	return slices.DeleteFunc(slices.Clone(t.pool.Machines), func(m containers.Machine) bool {
+		return !m.Ready || t.hosts.Machine(m.Host).GetFailed()
+	})
+}
+
+// size returns how many members the database should have if it has several, and had a placement before.
+func (t *target) size(old *databasepb.Placement) int {
+	spec := &databasepb.Spec{WantedMembers: new(t.db.GetSpec().GetWantedMembers()), Placement: old}
+	return database.Size(spec, engines.TraitsOf(t.db), len(t.pool.Machines), int(t.hosts.GetToleratedFailures()))
+}
+
+// syncReplicas returns the field of a placement. The fourth member of a database of three is only a successor.
+func syncReplicas(members, size int) uint32 {
+	if min(members, size) < database.MembersForTwo {
+		return 0
+	}
+	return 2
+}
+
+// rank sorts machines by how well they suit the next member of a placement. Of equals, the runner's own stays the first,
+// because it has the image.
+func (t *target) rank(machines []containers.Machine, p *databasepb.Placement) {
+	inZone := map[string]int{}
+	for _, m := range p.GetMembers() {
+		if host := t.hosts.Machine(m.GetHost()); host.GetZone() != "" && !host.GetFailed() {
+			inZone[host.GetZone()]++
+		}
+	}
+
+	// The first member becomes the primary.
+	primaryOnSpare := func(m containers.Machine) int {
+		if len(p.GetMembers()) == 0 && strings.EqualFold(m.Host, t.spare) {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(machines, func(a, b containers.Machine) int {
+		hostA, hostB := t.hosts.Machine(a.Host), t.hosts.Machine(b.Host)
+		return cmp.Or(
+			cmp.Compare(primaryOnSpare(a), primaryOnSpare(b)),
+			cmp.Compare(inZone[hostA.GetZone()], inZone[hostB.GetZone()]),
+			cmp.Compare(hostA.GetMembers(), hostB.GetMembers()),
+		)
+	})
+}
+
+// addMember adds a member on a machine to a placement, whose members stay sorted.
+func (t *target) addMember(p *databasepb.Placement, at containers.Machine) *databasepb.Member {
+	added := &databasepb.Member{Name: t.unusedName(p), Machine: at.ID, Host: at.Host}
+	p.Members = append(p.Members, added)
+	slices.SortStableFunc(p.Members, func(a, b *databasepb.Member) int { return strings.Compare(a.Name, b.Name) })
+	return added
+}
+
+// placeBeside gives a new database several members if the one that it is to replace has. If too few machines are ready
+// for three, it counts on those of the other database that are down.
 func (t *target) placeBeside(other *target) error {
 	p, err := t.place(nil, other.membersToKeep())
 	if err != nil {
 		return err
 	}
 	old := other.db.GetSpec().GetPlacement()
-	machines := slices.DeleteFunc(slices.Clone(t.pool.Machines), func(m containers.Machine) bool { return !m.Ready })
+	machines := t.usableMachines()
 	for _, m := range old.GetMembers() {
 		if machine, found := t.machineOf(m, old); found {
 			machines = append(machines, machine)
 		}
 	}
 	for _, machine := range machines {
-		if len(p.Members) < len(old.GetMembers()) && !hasMember(p, machine) {
-			p.Members = append(p.Members, &databasepb.Member{Name: t.unusedName(p), Machine: machine.ID, Host: machine.Host})
+		if len(p.Members) < min(len(old.GetMembers()), database.FullMembers) && !hasMember(p, machine) {
+			t.addMember(p, machine)
 		}
 	}
 	t.db.Spec.Placement = p

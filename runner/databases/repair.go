@@ -16,9 +16,9 @@ import (
 // failoverLimit is how long a repair waits for the members that are left to connect, and to choose a primary.
 const failoverLimit = 90 * time.Second
 
-// Repair replaces or drops the members whose machines have left the swarm, and adds the members that the database may
-// have. It uses the recorded spec and image, and does not restart members that serve. With force, the last member goes
-// on alone although it may lack confirmed writes. Repair returns a message for users.
+// Repair replaces or drops the members whose machines have left the swarm or are given up, and gives the database the
+// members that it should have. It uses the recorded spec and image, and does not restart members that serve. With force,
+// a member goes on without a failed primary although it may lack confirmed writes. Repair returns a message for users.
 func (j *Job) Repair(ctx context.Context, name string, force bool) (string, error) {
 	t, err := openStarted(ctx, j, name)
 	if err != nil {
@@ -40,6 +40,9 @@ func (j *Job) Repair(ctx context.Context, name string, force bool) (string, erro
 		old = t.db.GetSpec().GetPlacement()
 	}
 	remaining := t.withoutLost(old)
+	if force && !t.hadPrimary {
+		remaining = t.withoutFailed(remaining)
+	}
 	if len(remaining.GetMembers()) == 0 {
 		return "", errDataIsGone(old.GetMembers()[0])
 	}
@@ -54,8 +57,43 @@ func (j *Job) Repair(ctx context.Context, name string, force bool) (string, erro
 	if err := t.grow(ctx); err != nil {
 		return "", err
 	}
+	note, err := t.resize(ctx)
+	if err != nil {
+		return "", err
+	}
+
 	status, err := t.synchronize(ctx)
-	return status.GetSummary(), err
+	if err == nil {
+		status, err = t.awaitPrimary(ctx, status)
+	}
+	return status.GetSummary() + note, err
+}
+
+// awaitPrimary returns an error unless a database has a primary soon, since a repair has not helped otherwise.
+func (t *target) awaitPrimary(ctx context.Context, status *databasepb.Status) (*databasepb.Status, error) {
+	if hasPrimary(status) || t.db.IsStopped() {
+		return status, nil
+	}
+
+	status, err := t.awaitBriefly(ctx, "it has a primary", hasPrimary)
+	if errs.Is(err, errs.Unavailable) && len(t.withoutFailed(t.db.GetSpec().GetPlacement()).GetMembers()) < len(status.GetMembers()) {
+		err = errs.New(errs.Conflict, "it has no primary, because no member that runs is known to have all confirmed writes: "+
+			`bring its other machines back, or accept the loss with "waypoint database repair %s -project=%s -workspace=%s -force"`,
+			t.db.Name(), t.Project, t.Workspace)
+	}
+	return status, err
+}
+
+func hasPrimary(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_PRIMARY) != nil }
+
+// withoutFailed returns a placement without the members whose machines have failed, unless that would leave none.
+func (t *target) withoutFailed(old *databasepb.Placement) *databasepb.Placement {
+	p := proto.CloneOf(old)
+	p.Members = slices.DeleteFunc(p.Members, func(m *databasepb.Member) bool { return t.hosts.Machine(m.GetHost()).GetFailed() })
+	if len(p.Members) == 0 {
+		return old
+	}
+	return p
 }
 
 // withoutLost returns a placement without the members whose machines have left the swarm.
@@ -70,7 +108,7 @@ func (t *target) withoutLost(old *databasepb.Placement) *databasepb.Placement {
 
 // shrink removes all members but the remaining ones. The record changes last, so that the next job repeats all steps.
 func (t *target) shrink(ctx context.Context, remaining *databasepb.Placement, force bool) error {
-	if len(remaining.GetMembers()) == 1 {
+	if len(remaining.GetMembers()) == 1 || (force && !t.hadPrimary && !t.electsPrimary(ctx)) {
 		if err := t.continueAlone(ctx, remaining.GetMembers()[0], force); err != nil {
 			return err
 		}
@@ -80,16 +118,22 @@ func (t *target) shrink(ctx context.Context, remaining *databasepb.Placement, fo
 		if hasName(remaining, m.GetName()) {
 			continue
 		}
-		t.printf("drop %s, because %s has left the swarm", m.GetName(), m.GetHost())
+		t.printf("drop %s, because %s has failed or left the swarm", m.GetName(), m.GetHost())
 		if err := t.containers().RemoveMember(ctx, m.GetName()); err != nil {
 			return err
 		}
 	}
 	if spec.WantedMembers == nil { // Otherwise a single member would look like the project's choice.
-		spec.WantedMembers = new(uint32(database.FullMembers))
+		spec.WantedMembers = new(uint32(0))
 	}
 	spec.Placement = remaining
 	return t.record(ctx, false)
+}
+
+// electsPrimary reports whether the members that run choose a primary by themselves, which loses nothing.
+func (t *target) electsPrimary(ctx context.Context) bool {
+	_, err := t.awaitBriefly(ctx, "it has a primary", hasPrimary)
+	return err == nil
 }
 
 // continueAlone lets the last member accept writes without a replica.
@@ -134,7 +178,6 @@ func (t *target) grow(ctx context.Context) error {
 	grows := len(placement.GetMembers()) > len(spec.GetPlacement().GetMembers())
 	if grows {
 		// New members can only copy their data from a primary.
-		hasPrimary := func(s *databasepb.Status) bool { return s.With(databasepb.Role_ROLE_PRIMARY) != nil }
 		if _, err := t.awaitBriefly(ctx, "it has a primary", hasPrimary); err != nil {
 			return err
 		}

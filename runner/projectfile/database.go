@@ -41,8 +41,8 @@ type databaseBlock struct {
 	Variable      string    `hcl:"variable,optional"`
 	VariableRange hcl.Range `hcl:"variable,attr_value_range"`
 	// Members is the number of copies of the database, each on its own machine, and must be 1 or 3. By default, the
-	// database has one member, and three as soon as the swarm has three machines. For Redis, 1 keeps its volume on one
-	// machine, and otherwise the volume has the cluster's number of copies.
+	// database has one member, three as soon as the swarm has three machines, and four with five servers, so that any two
+	// machines can fail. For Redis, 1 keeps its volume on one machine, and otherwise the volume has the cluster's number of copies.
 	Members      int       `hcl:"members,optional"`
 	MembersRange hcl.Range `hcl:"members,attr_value_range"`
 	// Resources limits each member. The key `cpu` is a number of cores, and `memory` is a size such as `"2GB"`.

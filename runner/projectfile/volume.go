@@ -37,7 +37,8 @@ type volumeBlock struct {
 	// converted. By default, the cluster's setting applies, and a plain volume stays plain.
 	Copies      *int      `hcl:"copies,optional"`
 	CopiesRange hcl.Range `hcl:"copies,attr_value_range"`
-	// Synchronous makes the answers that can confirm a write wait until a second machine has what was written.
+	// Synchronous makes the answers that can confirm a write wait until a second machine has what was written, and
+	// with five servers a third.
 	// With false, a takeover can lose the writes of the last seconds. The default is true.
 	Synchronous *bool `hcl:"synchronous,optional"`
 	// Shared lets the versions of an app write to the volume side by side, so that a deployment stops nothing. Do not

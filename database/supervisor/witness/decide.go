@@ -33,11 +33,11 @@ type heartbeat struct {
 // peer is another member. The zero value is none.
 type peer struct{ name, host string }
 
-// view is the result of a linearizable read of the lock.
+// view is what a linearizable read of the lock says about one witness.
 type view struct {
 	holdsLock bool   // this member does
 	valid     permit // the only permit that the servers would honor
-	replica   peer   // the replica without which this member confirms no write
+	replica   peer   // the witness, if this member confirms no write without it
 }
 
 // primaryState is what a member remembers about its witness.
@@ -94,6 +94,26 @@ func decidePermit(s primaryState, v view, primary bool, now time.Duration) (next
 		s.permit = v.valid
 	}
 	return s, false
+}
+
+// decidePermits is decidePermit for all witnesses, by their names. They share one permit, so a withdrawal for the sake of
+// one is one for all, and those that answer get the next permit.
+func decidePermits(all map[string]primaryState, r reading, primary bool, now time.Duration) (withdraw bool) {
+	for _, replica := range r.replicas {
+		if _, isKnown := all[replica.name]; !isKnown {
+			all[replica.name] = primaryState{}
+		}
+	}
+
+	for name, s := range all {
+		next, mustWithdraw := decidePermit(s, r.about(name), primary, now)
+		withdraw = withdraw || mustWithdraw
+		all[name] = next
+		if next == (primaryState{}) {
+			delete(all, name)
+		}
+	}
+	return withdraw
 }
 
 // witnessState is what a member remembers about the primary whose witness it is.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/url"
+	"slices"
+	"strings"
 
 	"waypoint/database/supervisor/lockclient"
 )
@@ -26,47 +28,67 @@ type keyValue struct {
 	Revision int64  `json:"mod_revision,string"`
 }
 
-func (l *lock) read(ctx context.Context) (view, error) {
+// reading is the result of a linearizable read of the lock.
+type reading struct {
+	view            // without a replica
+	replicas []peer // those without which this member confirms no write
+}
+
+// about returns what concerns one witness. Its replica is zero if that member is no longer synchronous.
+func (r reading) about(name string) view {
+	v := r.view
+	if at := slices.IndexFunc(r.replicas, func(p peer) bool { return p.name == name }); at >= 0 {
+		v.replica = r.replicas[at]
+	}
+	return v
+}
+
+func (l *lock) read(ctx context.Context) (reading, error) {
 	var answer struct{ Kvs []keyValue }
 	all := object{"key": []byte{0}, "range_end": []byte{0}}
 	err := l.call(ctx, "kv/range", all, &answer)
-	return l.viewOf(answer.Kvs), err
+	return l.readingOf(answer.Kvs), err
 }
 
-func (l *lock) viewOf(list []keyValue) view {
+func (l *lock) readingOf(list []keyValue) reading {
 	keys := map[string]keyValue{}
 	for _, kv := range list {
 		keys[string(kv.Key)] = kv
 	}
 	leader := keys[l.prefix+"leader"]
-	return view{
+	common := view{
 		holdsLock: string(leader.Value) == l.member,
 		valid:     permit{Leader: leader.Revision, Withdrawn: keys[withdrawnKey].Revision},
-		replica:   l.strictReplica(keys),
 	}
+	return reading{view: common, replicas: l.strictReplicas(keys)}
 }
 
-// strictReplica returns the replica without which this member confirms no write, if Patroni's keys name one.
-func (l *lock) strictReplica(keys map[string]keyValue) peer {
+// strictReplicas returns the replicas without which this member confirms no write, as far as Patroni's keys name them.
+func (l *lock) strictReplicas(keys map[string]keyValue) (replicas []peer) {
 	var config struct {
 		Strict bool `json:"synchronous_mode_strict"`
 	}
 	var sync struct {
-		Leader  string `json:"leader"`
-		Standby string `json:"sync_standby"`
-	}
-	var standby struct {
-		URL string `json:"api_url"`
+		Leader   string `json:"leader"`
+		Standbys string `json:"sync_standby"`
 	}
 	// A key that is missing or unreadable leaves its fields empty.
 	_ = json.Unmarshal(keys[l.prefix+"config"].Value, &config)
 	_ = json.Unmarshal(keys[l.prefix+"sync"].Value, &sync)
-	_ = json.Unmarshal(keys[l.prefix+"members/"+sync.Standby].Value, &standby)
-	api, err := url.Parse(standby.URL)
-	if err != nil || api.Hostname() == "" || !config.Strict || sync.Leader != l.member {
-		return peer{}
+	if !config.Strict || sync.Leader != l.member {
+		return nil
 	}
-	return peer{name: sync.Standby, host: api.Hostname()}
+
+	for name := range strings.SplitSeq(sync.Standbys, ",") {
+		var standby struct {
+			URL string `json:"api_url"`
+		}
+		_ = json.Unmarshal(keys[l.prefix+"members/"+name].Value, &standby)
+		if api, err := url.Parse(standby.URL); err == nil && api.Hostname() != "" {
+			replicas = append(replicas, peer{name: name, host: api.Hostname()})
+		}
+	}
+	return replicas
 }
 
 func (l *lock) withdraw(ctx context.Context, p permit) error {

@@ -8,6 +8,9 @@
 // So a primary goes on while it reaches either the servers or its witness. Without a strictly synchronous replica, or if
 // one of the two members lacks this package, there is no permit, and the lock lasts for its TTL.
 //
+// With two synchronous replicas, each is a witness on its own, since the primary may be lost together with the other. The
+// primary then goes on while it reaches either the servers or both.
+//
 // The timing only keeps a replaced primary from answering reads. It can confirm no write in any case: it waits for the
 // replica that is promoted, and Patroni changes that replica only by a comparison in the lock.
 //
@@ -20,7 +23,9 @@ package witness
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,7 +55,7 @@ type member struct {
 	readAt time.Duration // only updatePermit uses it
 
 	mu      sync.Mutex
-	primary primaryState
+	primary map[string]primaryState // by the name of the witness
 	witness witnessState
 }
 
@@ -65,10 +70,11 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("listen for heartbeats: %w", err)
 	}
 	m := &member{
-		Config: cfg,
-		clock:  supervisor.NewClock(),
-		socket: socket{conn: conn, key: []byte(access.Token)},
-		lock:   &lock{prefix: cfg.KeyPrefix, member: cfg.Name, initial: access},
+		Config:  cfg,
+		primary: map[string]primaryState{},
+		clock:   supervisor.NewClock(),
+		socket:  socket{conn: conn, key: []byte(access.Token)},
+		lock:    &lock{prefix: cfg.KeyPrefix, member: cfg.Name, initial: access},
 	}
 	group := task.NewGroup(ctx)
 	group.Go("", m.receive)
@@ -98,40 +104,42 @@ func (m *member) receive(ctx context.Context) error {
 func (m *member) note(h heartbeat) (acknowledge bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if h.Ack {
-		m.primary = m.primary.afterAck(h, m.clock())
-	} else if h.Witness == m.Name {
+	if s, isWitness := m.primary[h.Witness]; h.Ack && isWitness {
+		m.primary[h.Witness] = s.afterAck(h, m.clock())
+	} else if !h.Ack && h.Witness == m.Name {
 		m.witness, acknowledge = m.witness.afterHeartbeat(h, m.clock())
 	}
 	return acknowledge
 }
 
-func (m *member) snapshot() (s primaryState, now time.Duration) {
+func (m *member) snapshot() (all []primaryState, now time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.primary, m.clock()
+	return slices.Collect(maps.Values(m.primary)), m.clock()
 }
 
 // sendOrFence waits for no other machine, so that it fences in time.
 func (m *member) sendOrFence(context.Context) (time.Duration, error) {
-	s, now := m.snapshot()
-	if s.mustFence(now) && m.IsPrimary() {
-		m.Fence()
-		supervisor.Logf("this primary has lost contact with %s, which may take over: stopping it", s.witness.name)
-	}
-	if s.sends(now) {
-		m.socket.send(s.heartbeat(now), net.JoinHostPort(s.witness.host, fmt.Sprint(m.Port)))
+	all, now := m.snapshot()
+	for _, s := range all {
+		if s.mustFence(now) && m.IsPrimary() {
+			m.Fence()
+			supervisor.Logf("this primary has lost contact with %s, which may take over: stopping it", s.witness.name)
+		}
+		if s.sends(now) {
+			m.socket.send(s.heartbeat(now), net.JoinHostPort(s.witness.host, fmt.Sprint(m.Port)))
+		}
 	}
 	return heartbeatEvery, nil
 }
 
 // updatePermit logs no errors, because Patroni says when the servers are away.
 func (m *member) updatePermit(ctx context.Context) (time.Duration, error) {
-	s, now := m.snapshot()
-	if s.witness == (peer{}) && !m.IsPrimary() {
+	all, now := m.snapshot()
+	if len(all) == 0 && !m.IsPrimary() {
 		return readEvery, nil
 	}
-	urgent := s.permit.given() && !s.witnessAnswers(now)
+	urgent := slices.ContainsFunc(all, func(s primaryState) bool { return s.permit.given() && !s.witnessAnswers(now) })
 	if !urgent && now-m.readAt < readEvery {
 		return heartbeatEvery, nil
 	}
@@ -141,9 +149,8 @@ func (m *member) updatePermit(ctx context.Context) (time.Duration, error) {
 		return heartbeatEvery, nil
 	}
 	primary := m.IsPrimary()
-	var withdraw bool
 	m.mu.Lock()
-	m.primary, withdraw = decidePermit(m.primary, v, primary, m.clock())
+	withdraw := decidePermits(m.primary, v, primary, m.clock())
 	m.mu.Unlock()
 	if withdraw {
 		_ = m.lock.withdraw(ctx, v.valid) // the next read shows whether it has worked

@@ -162,20 +162,60 @@ func TestOnlyAStrictlySynchronousReplicaIsAWitness(t *testing.T) {
 		{`{"synchronous_mode": true}`, `{"leader": "db-1", "sync_standby": "db-2"}`, peer{}},
 		{strict, `{"leader": "db-1", "sync_standby": null}`, peer{}},
 		{strict, `{"leader": "db-3", "sync_standby": "db-2"}`, peer{}},
-		{strict, `{"leader": "db-1", "sync_standby": "db-2,db-3"}`, peer{}},
+		{strict, `{"leader": "db-1", "sync_standby": "db-3,db-2"}`, peer{"db-2", "127.0.0.2"}},
 		{strict, ``, peer{}},
 	} {
 		l := &lock{prefix: "/p/", member: "db-1"}
-		got := l.viewOf([]keyValue{
+		got := l.readingOf([]keyValue{
 			{[]byte("/p/leader"), []byte("db-1"), 4},
 			{[]byte("/p/config"), []byte(c.config), 5},
 			{[]byte("/p/sync"), []byte(c.sync), 6},
 			{[]byte("/p/members/db-2"), []byte(`{"api_url": "http://127.0.0.2:8008/patroni"}`), 7},
 			{[]byte(withdrawnKey), nil, 8},
-		})
+		}).about("db-2")
 		if got != (view{holdsLock: true, valid: permit{Leader: 4, Withdrawn: 8}, replica: c.want}) {
 			t.Errorf("%s with %s gives %+v", c.config, c.sync, got)
 		}
+	}
+}
+
+func TestEachOfTwoWitnessesGetsThePermit(t *testing.T) {
+	r := reading{view: view{holdsLock: true, valid: permit{Leader: 1}}, replicas: []peer{{"db-2", "127.0.0.2"}, {"db-3", "127.0.0.3"}}}
+	all := map[string]primaryState{}
+	now := time.Second
+	// exchange lets some witnesses answer for a while, and returns those that have the valid permit afterward.
+	exchange := func(answering ...string) (permitted []string) {
+		for end := now + 2*withdrawAfter; now < end; now += tick {
+			if decidePermits(all, r, true, now) {
+				r.valid.Withdrawn++
+			}
+			for _, name := range answering {
+				all[name] = all[name].afterAck(all[name].heartbeat(now), now)
+			}
+		}
+
+		for name, s := range all {
+			if s.mustFence(now) {
+				t.Errorf("the primary stops for %s, although it reaches the servers", name)
+			}
+			if s.permit == r.valid {
+				permitted = append(permitted, name)
+			}
+		}
+		return slices.Sorted(slices.Values(permitted))
+	}
+
+	if got := exchange("db-2", "db-3"); !slices.Equal(got, []string{"db-2", "db-3"}) {
+		t.Errorf("%v have the permit, want both witnesses", got)
+	}
+	if got := exchange("db-3"); !slices.Equal(got, []string{"db-3"}) || r.valid.Withdrawn != 1 {
+		t.Errorf("%v have the permit after %d withdrawals, want the witness that answers after one", got, r.valid.Withdrawn)
+	}
+
+	r.replicas = r.replicas[1:]
+	exchange("db-3")
+	if len(all) != 1 || !all["db-3"].mustFence(now+fenceAfter) {
+		t.Errorf("the primary remembers %+v, want only db-3, whose silence stops it", all)
 	}
 }
 

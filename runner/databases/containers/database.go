@@ -106,14 +106,6 @@ type Machine struct {
 	Ready    bool // the machine takes tasks
 }
 
-// PutLast makes a machine the last one to get a member. The name may be empty.
-func (p *Pool) PutLast(host string) {
-	at := slices.IndexFunc(p.Machines, func(m Machine) bool { return strings.EqualFold(m.Host, host) })
-	if at >= 0 {
-		p.Machines = slices.Concat(p.Machines[:at], p.Machines[at+1:], p.Machines[at:at+1])
-	}
-}
-
 // FindPool returns the machines on which the engine can start containers. Those with excluded names are not ready.
 func FindPool(ctx context.Context, excluded ...string) (*Pool, error) {
 	e, err := engine.Connect(ctx)

@@ -70,6 +70,9 @@ func (d *Database) StartProxy(ctx context.Context, image, config, state string) 
 		CapabilityAdd: []string{"CAP_NET_ADMIN"},
 		// HAProxy has its own options for keepalives only since version 2.3.
 		Sysctls: map[string]string{"net.ipv4.tcp_keepalive_time": "60"},
+		// With this option, Docker does not ask the machine's resolvers for the members that do not exist: see NdotsSet
+		// in libnetwork/resolver.go of github.com/moby/moby.
+		DNSConfig: &swarm.DNSConfig{Options: []string{"ndots:1"}},
 	})
 	spec.Mode.Global = &swarm.GlobalService{}
 	spec.TaskTemplate.Networks[0].Aliases = []string{d.App.Name}
@@ -83,6 +86,22 @@ func (d *Database) StartProxy(ctx context.Context, image, config, state string) 
 		return "", errs.New(errs.Invalid, "start service %s: %w", spec.Name, err)
 	}
 	return addr, nil
+}
+
+// ProxiesKnow reports whether the proxies look for a member, so that it can become the primary.
+func (d *Database) ProxiesKnow(ctx context.Context, member string) (bool, error) {
+	e, err := engine.Connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer e.Close()
+
+	found, err := e.Services(ctx, d.memberLabels("proxy"))
+	if err != nil || len(found) == 0 {
+		return false, err
+	}
+	namesIt := func(arg string) bool { return strings.Contains(arg, d.Host(member)) }
+	return slices.ContainsFunc(found[0].Spec.TaskTemplate.ContainerSpec.Args, namesIt), nil
 }
 
 // AwaitProxies waits until the proxy that StartProxy has asked for runs on each machine that takes tasks. It fails if a

@@ -2,6 +2,7 @@ package containers
 
 import (
 	"context"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/client"
@@ -10,12 +11,15 @@ import (
 	"waypoint/runner/engine"
 )
 
+// askInterval is how long the volumes of a member stay if it is replaced after its container has ended.
+const askInterval = 10 * time.Minute
+
 // Report tells the cluster that the container of a task has ended. Without a task it only asks whether the database has
-// been destroyed.
+// been destroyed, or has replaced its member on this machine.
 type Report func(ctx context.Context, database, task string) (destroyed bool, err error)
 
 // WatchDatabases reports each member of a database whose container ends in this engine. It also asks about each
-// database that has volumes here, and removes the volumes of destroyed databases. It returns when ctx ends or something
+// database that has volumes here, and removes those that no database needs. It returns when ctx ends or something
 // fails.
 func WatchDatabases(ctx context.Context, report Report) error {
 	e, err := engine.Connect(ctx)
@@ -37,17 +41,28 @@ func WatchDatabases(ctx context.Context, report Report) error {
 		Add("type", string(events.ContainerEventType)).
 		Add("event", string(events.ActionDie), string(events.ActionDestroy))
 	stream := e.Events(ctx, client.EventsListOptions{Filters: endedContainers})
-	volumes, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofDatabases})
-	if err != nil {
-		return errs.New(errs.Unavailable, "list volumes: %w", err)
-	}
-	for _, v := range volumes.Items {
-		if err := reportAndClean(v.Labels[labelDatabase], ""); err != nil {
-			return err
+	askAboutAll := func() error {
+		volumes, err := e.VolumeList(ctx, client.VolumeListOptions{Filters: ofDatabases})
+		if err != nil {
+			return errs.New(errs.Unavailable, "list volumes: %w", err)
 		}
+		for _, v := range volumes.Items {
+			if err := reportAndClean(v.Labels[labelDatabase], ""); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
+
+	again := time.NewTimer(0)
+	defer again.Stop()
 	for {
 		select {
+		case <-again.C:
+			if err := askAboutAll(); err != nil {
+				return err
+			}
+			again.Reset(askInterval)
 		case event := <-stream.Messages:
 			labels := event.Actor.Attributes
 			if err := reportAndClean(labels[labelDatabase], labels[engine.LabelTask]); err != nil {
