@@ -1,6 +1,7 @@
 package drain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -84,11 +85,23 @@ type move struct {
 type load struct {
 	tasks   map[string]int // by the ID of a node
 	movable bool
+	zones   map[string]string // by the ID of a node; empty for one without the label
+}
+
+// inZoneOf returns how many tasks are in the zone of a node.
+func (s load) inZoneOf(node string) (count int) {
+	for other, tasks := range s.tasks {
+		if s.zones[other] == s.zones[node] {
+			count += tasks
+		}
+	}
+	return count
 }
 
 // planMoves returns for each service the move that gives a node its share. First each service is spread, until no node
 // has two of its instances more than the target. Then single instances move from the busiest nodes, until no node has
-// two instances more in all. Each move makes the loads more even. The spare gets no app's only instance.
+// two instances more in all. Each move makes the loads more even, or takes a service to one more zone, and none leaves it
+// in fewer. The spare gets no app's only instance.
 func planMoves(services []load, target string, isSpare bool) []move {
 	moves := make([]move, len(services))
 	total := map[string]int{}
@@ -112,8 +125,14 @@ func planMoves(services []load, target string, isSpare bool) []move {
 		if !s.movable || moves[i].count > 0 || s.tasks[target] > 0 || staysAway {
 			continue
 		}
-		source := busiest(total, func(node string) bool { return s.tasks[node] > 0 })
-		if source != "" && total[source] >= total[target]+2 {
+
+		isNewZone := s.inZoneOf(target) == 0
+		addsZone := func(node string) bool { return isNewZone && s.tasks[node] > 0 && s.inZoneOf(node) > 1 }
+		keepsZones := func(node string) bool {
+			return s.tasks[node] > 0 && (isNewZone || s.zones[node] == s.zones[target] || s.inZoneOf(node) > 1)
+		}
+		source := cmp.Or(busiest(total, addsZone), busiest(total, keepsZones))
+		if source != "" && (addsZone(source) || total[source] >= total[target]+2) {
 			moves[i] = move{count: 1, from: source}
 			total[source]--
 			total[target]++

@@ -165,3 +165,22 @@ func TestTheSpareGetsNoOnlyInstance(t *testing.T) {
 		t.Errorf("the moves are %v, want %v", got, want)
 	}
 }
+
+func TestMovesSpreadAnAppOverZones(t *testing.T) {
+	zones := map[string]string{"a": "x", "b": "x", "c": "y", "d": "y"}
+	busy := load{tasks: map[string]int{"c": 5}}
+	for name, c := range map[string]struct {
+		tasks  map[string]int
+		target string
+		want   move
+	}{
+		"to an empty zone":          {map[string]int{"a": 1, "b": 1}, "d", move{count: 1, from: "a"}},
+		"not out of its last zone":  {map[string]int{"a": 1, "c": 1}, "b", move{}},
+		"within a zone, for a load": {map[string]int{"a": 1, "c": 1}, "d", move{count: 1, from: "c"}},
+	} {
+		got := planMoves([]load{{tasks: c.tasks, movable: true, zones: zones}, busy}, c.target, false)[0]
+		if got != c.want {
+			t.Errorf("%s: the move is %+v, want %+v", name, got, c.want)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"waypoint/internal/amount"
+	"waypoint/internal/placement"
 	"waypoint/runner/engine"
 	"waypoint/runner/job"
 )
@@ -39,10 +40,14 @@ func (r *run) spread(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, errors.Join(proxyErr, err)
 	}
+	zones := map[string]string{}
+	for _, n := range nodes {
+		zones[n.ID] = engine.MachineOf(n).Labels[placement.LabelZone]
+	}
 	loads := make([]load, len(apps))
 	for i, a := range apps {
 		movable := a.mayBeDoubled() && a.mayRunHere && !unserved[workspaceOf(a.service)]
-		loads[i] = load{tasks: a.listed.staying, movable: movable}
+		loads[i] = load{tasks: a.listed.staying, movable: movable, zones: zones}
 	}
 	moves := map[*app]move{}
 	for i, m := range planMoves(loads, r.node, strings.EqualFold(r.cluster.Spare(ctx), r.host)) {

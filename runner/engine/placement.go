@@ -40,6 +40,12 @@ func PlacementConstraints(rules []string) (all []string) {
 	return all
 }
 
+// AcrossZones returns the preferences with which the swarm spreads the tasks of a service over zones, and only then over
+// machines. The machines without the label count as one zone, so a cluster without it is spread as ever.
+func AcrossZones() []swarm.PlacementPreference {
+	return []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: labelKey + placement.LabelZone}}}
+}
+
 // PlacementOf returns the rules from which PlacementConstraints has made constraints of a service.
 func PlacementOf(spec *swarm.ServiceSpec) (rules []string) {
 	if spec.TaskTemplate.Placement == nil {

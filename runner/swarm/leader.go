@@ -120,10 +120,11 @@ func (v view) leader() Node {
 // checkDemotion returns an error unless the swarm can do without a manager for a while, and will get it back.
 func (v view) checkDemotion(n Node) error {
 	others := slices.DeleteFunc(slices.Clone(v.engine.Nodes), func(other Node) bool { return !other.Manager || other.ID == n.ID })
+	ready := slices.DeleteFunc(slices.Clone(others), func(other Node) bool { return !other.Ready })
 	switch {
 	case n.ID == "":
 		return errs.New(errs.Unavailable, "the swarm has no leader")
-	case len(others) < leastManagers-1 || slices.ContainsFunc(others, func(other Node) bool { return !other.Ready }):
+	case len(others) < leastManagers-1 || len(ready) <= len(others)/2:
 		return errs.New(errs.Unavailable, "%s stays a manager, because too few of the others answer", n.Host)
 	case !v.canRejoin(n):
 		return errs.New(errs.Conflict, `%s stays a manager, because it could not become one again: the machine through `+

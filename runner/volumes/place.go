@@ -22,6 +22,10 @@ const (
 	placeLimit = 45 * time.Second
 	// placeInterval is the pause between two looks at the volumes and their apps. The swarm has no events for tasks.
 	placeInterval = 100 * time.Millisecond
+	// After a slow look, the pause is placeBackoff times as long as that, up to slowPlaceInterval. The looks of several
+	// jobs would otherwise keep a busy Docker from starting the apps.
+	placeBackoff      = 8
+	slowPlaceInterval = time.Second
 )
 
 // SettledFunc reports whether there is no more reason to wait for a deployment whose tasks run on a machine: its
@@ -53,6 +57,8 @@ func (c *Copies) Place(ctx context.Context, settled SettledFunc) (string, error)
 	p := &placement{Copies: c, engine: e, settled: settled, revived: map[string]bool{}, finished: map[string]bool{}}
 	var deadline time.Time
 	for {
+		began := time.Now()
+
 		// The volumes are read each time, because those that move together do not arrive at the same moment.
 		p.nodes, err = e.Managers.LabelWriters(ctx, p.writers)
 		if err != nil {
@@ -68,7 +74,9 @@ func (c *Copies) Place(ctx context.Context, settled SettledFunc) (string, error)
 		if len(waiting) == 0 || time.Now().After(deadline) {
 			return p.record(ctx, waiting)
 		}
-		if task.Sleep(ctx, placeInterval) != nil {
+
+		pause := min(max(placeInterval, placeBackoff*time.Since(began)), slowPlaceInterval)
+		if task.Sleep(ctx, pause) != nil {
 			return "", errs.New(errs.Canceled, "wait for %s: %w", strings.Join(waiting, ", "), context.Cause(ctx))
 		}
 	}

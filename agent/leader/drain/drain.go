@@ -14,7 +14,7 @@
 //
 // A machine that is new, or back after a power loss, gets its share, 30 s after its runner has connected. This
 // happens once in each boot, and the leader gives up after four failed jobs. Databases that lack a member then get
-// one on the machine.
+// one on the machine. They also get one in the place of a member whose machine is given up: see fsm/state.Tx.RebuildAt.
 //
 // The spare, which agent/leader/health chooses, is made the leader of the swarm as soon as all machines are healthy and
 // no job changes instances.
@@ -113,16 +113,16 @@ func (t Task) runRounds(ctx context.Context, term leader.Term) error {
 			pause = failurePause
 		}
 		_ = task.Sleep(ctx, pause)
-		if !isBusy(tx.MachineWithDrain().GetDrain()) {
+		if !slices.ContainsFunc(machines, isBusy) {
 			watch.WaitTimeout(ctx, idlePoll)
 		}
 	}
 	return ctx.Err()
 }
 
-// isBusy reports whether the leader has to move a drain on to its next phase.
-func isBusy(drain *machinepb.Drain) bool {
-	return drain != nil && drain.GetPhase() != machinepb.Drain_PHASE_DRAINED
+// isBusy reports whether the leader has to move the drain of a machine on to its next phase.
+func isBusy(m *machinepb.Machine) bool {
+	return m.GetDrain() != nil && m.GetDrain().GetPhase() != machinepb.Drain_PHASE_DRAINED
 }
 
 // Round takes the steps that are due for all machines.

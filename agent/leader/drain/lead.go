@@ -62,6 +62,7 @@ func (v view) leading() (s steps) {
 	mayRetry := lastEnded == nil || isRetryDue(lastEnded, recent.failures+1, leadPause, v.now)
 	switch {
 	case v.calm == troubled: // This cancels a job.
+	case !m.GetSpare(): // So does this: on its way, the leadership has reached a machine that is as good.
 	case recent.active != nil:
 		s.awaitedJob = recent.active.GetId()
 	case isWanted && v.calm == idle && mayRetry && recent.failures < maxLeadFailures:

@@ -56,14 +56,14 @@ type server struct {
 // observe gathers what the current phase of a machine depends on.
 func (t Task) observe(ctx context.Context, tx *state.Tx, m *machinepb.Machine) (view, error) {
 	name := m.GetName()
-	holder := tx.MachineWithDrain()
+	isOtherBusy := func(other *machinepb.Machine) bool { return other.GetName() != name && isBusy(other) }
 	v := view{
 		now:        t.Now(),
 		machine:    m,
 		runner:     tx.MachineRunner(name),
 		alone:      tx.HasOneMachine(),
 		forFault:   tx.MachineStatus(name).DrainedForFault || m.GetDrain().IsAutomatic(),
-		othersBusy: holder.GetName() != name && isBusy(holder.GetDrain()),
+		othersBusy: slices.ContainsFunc(tx.Machines(), isOtherBusy),
 	}
 	leavesEngineAlone := v.runner != nil && v.runner.GetSwarmRole() == runnerpb.SwarmRole_SWARM_ROLE_UNSPECIFIED
 	v.hasSwarm = tx.Secret(state.SwarmSecret) != nil && !leavesEngineAlone

@@ -19,21 +19,25 @@ const (
 	removalPatience = 2 * time.Minute
 )
 
-// dueRepairs returns the jobs that give databases their missing members. No database is repaired during a drain.
+// dueRepairs returns the jobs that give databases their missing members. During a drain, only the members on machines
+// that are given up are replaced, because a drain for a fault may last for weeks.
 func dueRepairs(tx *state.Tx, now time.Time) []*jobpb.Spec {
-	var changedAt time.Time // when a machine was last added, or has last come back
+	var changedAt time.Time // when a machine was last added or given up, or has last come back
+	isCalm := true
 	for _, m := range tx.Machines() {
 		createdAt := m.GetCreatedAt().AsTime()
 		isJoining := m.GetSpreadBootId() == "" && now.Sub(createdAt) < joinPatience
-		if m.GetDrain() != nil || isJoining {
-			return nil
-		}
+		isCalm = isCalm && m.GetDrain() == nil && !isJoining
 		changedAt = clock.Later(changedAt, createdAt)
+		if at, _ := tx.RebuildAt(m); !at.After(now) {
+			changedAt = clock.Later(changedAt, at)
+		}
 	}
 	for _, job := range tx.MachineJobs() {
 		changedAt = clock.Later(changedAt, job.GetCreatedAt().AsTime())
 	}
-	due := slices.DeleteFunc(members.Repairs(tx), func(spec *jobpb.Spec) bool {
+
+	due := slices.DeleteFunc(members.Repairs(tx, now, isCalm), func(spec *jobpb.Spec) bool {
 		return !isRepairDue(spec, tx.JobsOfProject(spec.GetProject()), changedAt, now)
 	})
 	if len(due) > 0 && isRemovalUnderWay(tx.JobsOfProject(""), changedAt, now) {
@@ -56,6 +60,14 @@ func isRemovalUnderWay(jobs []*jobpb.Job, since, now time.Time) bool {
 // isRepairDue reports whether a repair may be tried now, given the jobs of its project. Repairs that have succeeded
 // count too, because they have evidently not helped. A running job may be about to do what the database lacks.
 func isRepairDue(spec *jobpb.Spec, jobs []*jobpb.Job, since, now time.Time) bool {
+	// A deployment renews the proxies and the block, for which a repair may have waited.
+	for _, job := range jobs {
+		isDeployment := job.GetSpec().GetOperation() == jobpb.Operation_OPERATION_UP
+		if isDeployment && job.GetSpec().GetWorkspace() == spec.GetWorkspace() && job.GetState() == jobpb.State_STATE_SUCCEEDED {
+			since = clock.Later(since, job.GetEndedAt().AsTime())
+		}
+	}
+
 	var last *jobpb.Job
 	tries := 0
 	for _, job := range jobs {

@@ -101,7 +101,8 @@ func (t Task) Run(ctx context.Context, term leader.Term) error {
 
 // needsChecks reports whether volumes or apps would leave a machine that fails, or have to return to one.
 func needsChecks(tx *state.Tx) bool {
-	return tx.HasCopies() || tx.Evacuates() || tx.MachineWithDrain().GetDrain().IsAutomatic()
+	isOnProbation := func(m *machinepb.Machine) bool { return m.GetDrain().IsAutomatic() }
+	return tx.HasCopies() || tx.Evacuates() || slices.ContainsFunc(tx.Machines(), isOnProbation)
 }
 
 func (t Task) awaitNeed(ctx context.Context) {
@@ -273,6 +274,7 @@ func (t Task) isBooting(tx *state.Tx) bool {
 // describe returns all that Judge goes by.
 func (t Task) describe(tx *state.Tx, known Signs, now time.Time) World {
 	w := World{Now: now, BeforeVersion10: tx.Meta().NodeVersion < 10}
+	w.PassesLead = tx.PassesLead()
 	isBooting := t.isBooting(tx)
 	for _, m := range tx.Machines() {
 		s := known[m.GetTokenId()]

@@ -48,6 +48,8 @@ type World struct {
 	Machines []Machine
 	// BeforeVersion10 is true while servers of release 0.7 may read the conditions, and know fewer causes.
 	BeforeVersion10 bool
+	// PassesLead is true while a job makes the spare the leader of the swarm.
+	PassesLead bool
 }
 
 // Machine is what the leader knows of a machine.

@@ -67,7 +67,8 @@ func isResumeDue(tx *state.Tx, m *machinepb.Machine, now time.Time) bool {
 	// A machine on probation is better than one that fails now, whose drain it would also hold up. One that is lost
 	// holds up nothing, and may be so for weeks.
 	failsNow := func(other *machinepb.Machine) bool {
-		return other.GetImpairment().GetUrgent() && !other.GetImpairment().GetOverruled()
+		isTakenOut := state.StatusOf(other).DrainedForFault || tx.MayDrainAutomatically(other)
+		return other.GetImpairment().GetUrgent() && !other.GetImpairment().GetOverruled() && !isTakenOut
 	}
 	isLost := func(other *machinepb.Machine) bool { return other.GetLost() }
 	isOneOfFew := slices.ContainsFunc(tx.Machines(), isLost) && !tx.HasMajorityWithout(m)

@@ -43,8 +43,14 @@ func AssignRoles(w World, roles Roles) Roles {
 	// During a fault, the work is on its way. During a change of the leader, a manager is missing.
 	managers := slices.DeleteFunc(slices.Clone(w.Machines), func(m Machine) bool { return !m.Manages })
 	hasFault := func(m Machine) bool { return m.Row.GetDownSince() != nil || m.Row.GetImpairment() != nil }
-	if len(managers) >= leastManagers && !slices.ContainsFunc(managers, hasFault) {
-		roles.Spare = chooseSpare(leaders[0], managers, roles.Spare)
+	if len(managers) < leastManagers || slices.ContainsFunc(managers, hasFault) {
+		return roles
+	}
+
+	// Of five managers, four are left during that change. Another choice would start it over, unless it ends it.
+	chosen := chooseSpare(leaders[0], managers, roles.Spare)
+	if !w.PassesLead || chosen == roles.SwarmLeader {
+		roles.Spare = chosen
 	}
 	return roles
 }

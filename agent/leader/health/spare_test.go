@@ -57,6 +57,22 @@ func TestTheSpareStaysWhileTheEvidenceIsIncomplete(t *testing.T) {
 	}
 }
 
+func TestNoOtherSpareIsChosenWhileTheLeadershipMoves(t *testing.T) {
+	for name, c := range map[string]struct {
+		ofLeader Work
+		want     string
+	}{
+		"the leader is busy":    {Work{Unique: 1}, "b"},
+		"the leader is as good": {Work{}, "a"},
+	} {
+		s := sceneOfSwarm(c.ofLeader, Work{Unique: 1}, Work{}, Work{}, Work{})
+		s.PassesLead = true
+		if got := AssignRoles(s.World, Roles{SwarmLeader: "e", Spare: "b"}).Spare; got != c.want {
+			t.Errorf("%s: the spare is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestAClusterWhoseSpareLeadsMovesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		drawn := rapid.Custom(func(t *rapid.T) Work {

@@ -65,7 +65,7 @@ func newServiceSpec(
 			RestartPolicy: &swarm.RestartPolicy{
 				Condition: l.restartCondition(), Delay: &restartDelay, MaxAttempts: l.maxAttempts(),
 			},
-			Placement: &swarm.Placement{Constraints: constraintsFor(req.App, body, task.Mounts)},
+			Placement: &swarm.Placement{Constraints: constraintsFor(req.App, body, task.Mounts), Preferences: engine.AcrossZones()},
 		},
 	}
 	if logs := engine.LogLimits(settings); logs.Type != "" {
