@@ -46,7 +46,7 @@ func CheckCommand() *cli.Command {
 		Help: `For each machine, the check shows what would happen if it failed now: what recovers automatically after
 a pause, what stops until the machine returns, what is lost if it never returns, and how to prevent that. Pauses and
 notes do not make the check fail. The check changes nothing. It queries DNS from this computer to see where visitors
-are sent.
+are sent. With five servers, it also says whether any two machines can fail, and otherwise which pair stops what.
 
 -drill tests this in practice. It drains and resumes one machine at a time, while it requests every URL as a visitor
 would. It reports the failed requests and the longest pause. It skips a machine if draining it would interrupt
@@ -123,6 +123,10 @@ func showCheck(w io.Writer, style output.Style, result *machinepb.CheckResponse)
 			fmt.Fprintf(&text, "+ If %s fails, nothing stops.\n", name)
 		}
 		text.WriteString(formatFindings(check.GetFindings()))
+	}
+	for _, pair := range result.GetPairs() {
+		fmt.Fprintf(&text, "! If %s fail together:\n", output.Escape(strings.Join(pair.GetMachines(), " and ")))
+		text.WriteString(formatFindings(pair.GetFindings()))
 	}
 	if len(result.GetFindings()) > 0 {
 		text.WriteString("\nAbout the whole cluster:\n" + formatFindings(result.GetFindings()))

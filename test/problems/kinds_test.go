@@ -117,6 +117,13 @@ func machineExamples() map[problems.Kind]example {
 		problems.ReserveMissing: {"server/reserve/b/", "Machine b keeps no reserve", func(w *world) {
 			w.machine("b", func(m *machinepb.Machine) { m.Facts.Limits = &machinepb.Limits{NeedsReboot: true} })
 		}},
+		problems.FailoverMemory: {"server/capacity/", "would not fit in memory without b", func(w *world) {
+			for name, used := range map[string]uint64{"a": 0, "b": 3 << 30, "c": 0} {
+				w.machine(name, func(m *machinepb.Machine) {
+					m.Facts.MemoryBytes, m.Facts.MemoryAvailableBytes, m.MovableMemoryBytes = 4<<30, 1<<30, used
+				})
+			}
+		}},
 		problems.NetworkImpaired: {"server/network/b/", "its firewall must allow", func(w *world) {
 			w.machine("a", func(m *machinepb.Machine) { m.Facts.BlockedNodes = []string{"b"} })
 		}},

@@ -134,6 +134,13 @@ func newAbsence(m *inventory.Machine, off bool, now time.Time) *absence {
 		a.cause = describeDrain(m, now)
 	}
 
+	if rebuild := describeRebuild(m, now); rebuild != "" {
+		a.cause.Remedy += " " + rebuild
+		if a.cause.GetAdvice().GetNote() != "" {
+			a.cause.Advice.Note += " " + rebuild
+		}
+	}
+
 	a.cause.Machine = m.Name
 	if m.Server != nil {
 		a.cause.Server = m.Server.Name
@@ -178,6 +185,20 @@ func describeOff(m *inventory.Machine, now time.Time) *deploymentpb.Cause {
 		cause.Advice = &deploymentpb.Advice{Note: switchOn + "replace it.", Command: replace}
 	}
 	return cause
+}
+
+// describeRebuild says what the cluster does by itself about the data on a machine that has failed, or returns "".
+func describeRebuild(m *inventory.Machine, now time.Time) string {
+	const rebuilds = "the cluster rebuilds its copies and members on other machines, as far as these have room."
+	switch {
+	case m.RebuildAt.IsZero():
+		return ""
+	case m.RebuildObstacle != "":
+		return "After " + m.RebuildObstacle + ", " + rebuilds
+	case now.Before(m.RebuildAt):
+		return "In " + inWords(m.RebuildAt.Sub(now)) + ", " + rebuilds
+	}
+	return "Meanwhile, " + rebuilds
 }
 
 // wasShortOfMemory reports whether a machine as a whole has recently run out of memory, or nearly so.

@@ -187,7 +187,7 @@ func (all absences) addVolume(v inventory.Volume) {
 	copies := 0
 	var missing []string
 	for _, holder := range v.Copies.GetHolders() {
-		if holder.GetLeaving() {
+		if holder.GetLeaving() || v.Copies.IsSurplus(holder.GetMachine()) {
 			continue
 		}
 		copies++

@@ -1,4 +1,5 @@
-// Package check says for each machine what pauses, what stops and what is lost if the machine goes off now.
+// Package check says for each machine what pauses, what stops and what is lost if the machine goes off now. With
+// five servers, it also says that for each two machines.
 //
 // It must not know the state or the caller: its decisions are pure functions of a description of the cluster.
 package check
@@ -77,6 +78,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	k.checkStores()
 	k.checkOnlyMachine()
 	k.checkUnattended()
+	k.checkPairs()
 	for _, m := range c.Machines {
 		k.checkPauses(k.forecast(m.Name))
 	}
@@ -194,6 +196,7 @@ func Conclude(result *machinepb.CheckResponse) {
 	if !result.GetSurvives() {
 		result.Summary = "Not every machine can fail safely: " + strings.Join(harms, ", and ") + "."
 	}
+	concludePairs(result)
 	if result.GetOnlyMachine() {
 		concludeOnlyMachine(result)
 	}

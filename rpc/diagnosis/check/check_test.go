@@ -136,7 +136,8 @@ func TestQuorums(t *testing.T) {
 				switchOff(c, 2)
 				c.Databases = nil
 			}},
-		{name: "one of five is down", machines: "a b c d e", change: func(c *inventory.Cluster) { switchOff(c, 4) }},
+		{name: "one of five is down", machines: "a b c d e", change: func(c *inventory.Cluster) { switchOff(c, 4) },
+			want: "* note server-quorum"},
 		{name: "only a server is drained", change: func(c *inventory.Cluster) { c.Machines[0].Server.Drained = true },
 			want: "b stops server-quorum blocks, c stops server-quorum blocks"},
 		{name: "a server has no vote", change: func(c *inventory.Cluster) { c.Machines[2].Server.Voter = false },

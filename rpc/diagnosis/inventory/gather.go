@@ -71,6 +71,9 @@ func gatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *g
 		if m.Impaired() {
 			m.DrainObstacle = tx.AutomaticDrainObstacle(row)
 		}
+		if at, obstacle := tx.RebuildAt(row); !at.IsZero() && lacksCopiesOn(tx, row.GetName()) {
+			m.RebuildAt, m.RebuildObstacle = at, obstacle
+		}
 	}
 	for _, member := range servers {
 		g.addServer(member, servers)
@@ -81,6 +84,19 @@ func gatherMachines(tx *state.Tx, servers []*clusterpb.Member, now time.Time) *g
 	slices.SortFunc(g.cluster.Machines, func(a, b *Machine) int { return cmp.Compare(a.Name, b.Name) })
 	g.cluster.UsesCopies = tx.MachineSettings().GetVolumeCopies() > 1 || len(tx.AllCopies()) > 0
 	return g
+}
+
+// lacksCopiesOn reports whether a volume or a database still counts on its copy on a machine that has failed.
+func lacksCopiesOn(tx *state.Tx, name string) bool {
+	isMissed := func(v *copiespb.Volume) bool {
+		isKept := !v.GetRemoved() && !v.Holder(name).GetLeaving() && !v.IsSurplus(name)
+		return isKept && v.GetWriter() != name
+	}
+	hasMember := func(db *databasepb.Database) bool {
+		all := db.GetSpec().GetPlacement().GetMembers()
+		return len(all) > 1 && !db.IsStopped() && slices.ContainsFunc(all, func(m *databasepb.Member) bool { return m.GetHost() == name })
+	}
+	return slices.ContainsFunc(tx.CopiesHeldBy(name), isMissed) || slices.ContainsFunc(tx.Databases(nil), hasMember)
 }
 
 func disposable(tx *state.Tx) map[string]bool {

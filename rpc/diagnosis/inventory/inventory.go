@@ -92,6 +92,10 @@ type Machine struct {
 	Labels map[string]string
 	// DrainObstacle says why an impaired machine is not drained automatically. It may be empty.
 	DrainObstacle string
+	// RebuildAt is from when other machines get copies and members in the place of this one's, unless RebuildObstacle
+	// names the work that holds that up. It is zero if nothing of the machine awaits that.
+	RebuildAt       time.Time
+	RebuildObstacle string
 }
 
 // Server is the server of a machine.

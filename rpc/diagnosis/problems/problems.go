@@ -112,6 +112,7 @@ func Find(in Input) *Report {
 	s.checkClocks()
 	s.checkRunners()
 	s.checkMachines()
+	s.checkCapacity()
 	s.checkPatchRound()
 	s.checkPatchWindow()
 	s.checkRelease()
