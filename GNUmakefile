@@ -374,6 +374,12 @@ bench-faults: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=6h -tags=hosts -run="^TestPartialFaults$$/$${RUN:-}" ./test/hosts \
 		-bars -backups -victims="$${VICTIMS:-}"
 
+# It takes an hour. RUN selects pairs, as in RUN=a.b.
+.PHONY: bench-five
+bench-five: export FAULTS_SEED := $(SEED)
+bench-five: prepare-hosts
+	$(exclusive) go test -vet=off -count=1 -v -timeout=4h -tags=hosts -run="^TestAnyTwoOfFiveFail$$/$${RUN:-}" ./test/hosts -bars
+
 .PHONY: bench-volume-pauses
 bench-volume-pauses: prepare-hosts
 	$(exclusive) go test -vet=off -count=1 -v -timeout=30m -tags=hosts -run='^TestPausesOfVolumes$$' ./test/hosts -bars

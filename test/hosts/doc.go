@@ -29,7 +29,11 @@
 // TestPartialFaults breaks one machine of a cluster in many ways, one after the other, and prints a table of the outages.
 // This repeats the faults of Docker, with the swarm's leader as the victim:
 //
-//	make bench-faults RUN=Docker VICTIMS=swarm
+//	make bench-faults RUN=Docker VICTIMS=spare
+//
+// TestAnyTwoOfFiveFail does the same for the pairs of five machines, and then lets the cluster heal:
+//
+//	make bench-five RUN=a.b
 //
 // # A random operator
 //

@@ -21,7 +21,7 @@ import (
 
 	"waypoint/api/deploymentpb"
 	"waypoint/api/machinepb"
-	"waypoint/internal/clock"
+	"waypoint/database"
 	"waypoint/test/harness"
 	"waypoint/test/must"
 	"waypoint/test/s3"
@@ -180,7 +180,7 @@ func (r *faultTrial) aim(l *Lab) *breakage {
 func (r *faultTrial) run(l *Lab, sites []*site) {
 	b := r.aim(l)
 	before := awaitVolumes(l, "notes", isWhole)
-	visitors, stop := startCrowd(l, sites)
+	visitors, stop := startCrowd(l, sites, len(l.Machines))
 	defer stop()
 	awaitWrites(l, sites...)
 
@@ -221,29 +221,14 @@ func (r *faultTrial) watchFault(b *breakage, visitors *crowd, began time.Time) {
 		b.t.Cleanup(func() { _ = drain.Wait() }) // It fails if the machine resumes first.
 	}
 
-	_ = harness.Until(b.t.Context(), longestFault, func() error { // The table shows an outage that has not ended.
-		if time.Since(began) < shortestFault || visitors.calmFor(began) < calmTime {
-			return errors.New("the outage may not be over")
-		}
-		return nil
-	})
+	visitors.awaitCalm(b.Lab, began)
 }
 
 func (r *faultTrial) countVisits(l *Lab, visitors *crowd, sites []*site, began time.Time) {
-	visitors.mu.Lock()
-	defer visitors.mu.Unlock()
 	for _, s := range sites {
-		v := visitors.visits[s.project]
-		end := v.lastBadAt
-		for sent := range v.pending {
-			if time.Since(*sent) > tolerable {
-				end = clock.Later(end, sent.Add(crowdPace))
-			}
-		}
-
-		r.outages = append(r.outages, max(end.Sub(began), 0))
-		r.failed += v.failed
-		l.t.Logf("%s: the outage has ended after %.1f s, with %.200s", s.project, max(end.Sub(began), 0).Seconds(), v.lastBad)
+		outage, failed := visitors.outage(l, s, began)
+		r.outages = append(r.outages, outage)
+		r.failed += failed
 	}
 }
 
@@ -313,8 +298,8 @@ func awaitAllWell(l *Lab) {
 		}
 		return err
 	})
-	l.awaitCluster("a", "b", "c")
-	l.awaitMembers("db", "3 of 3 members")
+	l.awaitCluster(namesOfMachines(l)...)
+	l.awaitMembers("db", fmt.Sprintf("%d of %[1]d members", min(len(l.Machines), database.MembersForTwo)))
 	awaitVolumes(l, "notes", isWhole)
 	awaitShares(l)
 	awaitSpare(l)
@@ -332,6 +317,13 @@ func awaitAllWell(l *Lab) {
 		}
 		return nil
 	})
+}
+
+func namesOfMachines(l *Lab) (names []string) {
+	for _, m := range l.Machines {
+		names = append(names, m.Name)
+	}
+	return names
 }
 
 func (r *faultTrial) check(l *Lab) {

@@ -5,13 +5,17 @@ package hosts
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"waypoint/internal/clock"
 	"waypoint/internal/task"
+	"waypoint/test/harness"
 )
 
 const (
@@ -36,8 +40,9 @@ type visits struct {
 	pending   map[*time.Time]bool // when the open requests were sent
 }
 
-// startCrowd returns a crowd, and the function that waits for its last answers.
-func startCrowd(l *Lab, sites []*site) (c *crowd, stop func()) {
+// startCrowd returns a crowd, and the function that waits for its last answers. Each site gets its requests at so many
+// addresses at a time, which take turns.
+func startCrowd(l *Lab, sites []*site, atOnce int) (c *crowd, stop func()) {
 	c = &crowd{visits: map[string]*visits{}}
 	for _, s := range sites {
 		c.visits[s.project] = &visits{pending: map[*time.Time]bool{}}
@@ -47,10 +52,11 @@ func startCrowd(l *Lab, sites []*site) (c *crowd, stop func()) {
 	var running task.WaitGroup
 	running.Go(func() { c.followDNS(ctx, l) })
 	running.Go(func() {
-		for task.Sleep(ctx, crowdPace) == nil {
-			for _, addr := range c.addresses() {
-				for _, s := range sites {
-					running.Go(func() { c.visit(l, s, addr) })
+		for turn := 0; task.Sleep(ctx, crowdPace) == nil; turn++ {
+			addrs := slices.Sorted(slices.Values(c.addresses()))
+			for i, s := range sites {
+				for offset := range min(atOnce, len(addrs)) {
+					running.Go(func() { c.visit(l, s, addrs[(turn+i+offset)%len(addrs)]) })
 				}
 			}
 		}
@@ -106,6 +112,34 @@ func (c *crowd) visit(l *Lab, s *site, addr string) {
 	if (err != nil || took > tolerable) && badAt.After(v.lastBadAt) {
 		v.lastBadAt, v.lastBad = badAt, what
 	}
+}
+
+// outage returns when the last request to a site has failed or become too slow, from a time on, and logs that.
+func (c *crowd) outage(l *Lab, s *site, began time.Time) (length time.Duration, failed int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	v := c.visits[s.project]
+	end := v.lastBadAt
+	for sent := range v.pending {
+		if time.Since(*sent) > tolerable {
+			end = clock.Later(end, sent.Add(crowdPace))
+		}
+	}
+
+	length = max(end.Sub(began), 0)
+	l.t.Logf("%s: the outage has ended after %.1f s, with %.200s", s.project, length.Seconds(), v.lastBad)
+	return length, v.failed
+}
+
+// awaitCalm returns when the outage is over, or has lasted for too long.
+func (c *crowd) awaitCalm(l *Lab, began time.Time) {
+	_ = harness.Until(l.t.Context(), longestFault, func() error { // The table shows an outage that has not ended.
+		if time.Since(began) < shortestFault || c.calmFor(began) < calmTime {
+			return errors.New("the outage may not be over")
+		}
+		return nil
+	})
 }
 
 // calmFor returns for how long all requests have been answered in time.

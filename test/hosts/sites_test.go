@@ -211,20 +211,24 @@ func (s *site) wantAll(l *Lab) {
 
 // volumesOf returns the rows of a project's volumes, or of all projects' for "". They must all have copies.
 func volumesOf(l *Lab, project string) (rows []*copiespb.Volume, err error) {
-	printed, err := Output(l.Laptop("env", "--chdir=/", "waypoint", "volume", "list", "-json", "-project="+project))
+	list := []string{"env", "--chdir=/", "waypoint", "volume", "list", "-json"}
+	if project != "" {
+		list = append(list, "-project="+project)
+	}
+	printed, err := Output(l.Laptop(list...))
 	if err != nil {
 		return nil, err
 	}
-	var list volumepb.ListResponse
-	if err := protojson.Unmarshal([]byte(printed), &list); err != nil {
+	var answer volumepb.ListResponse
+	if err := protojson.Unmarshal([]byte(printed), &answer); err != nil {
 		return nil, err
 	}
-	for _, v := range list.GetVolumes() {
+	for _, v := range answer.GetVolumes() {
 		if v.GetCopies() != nil {
 			rows = append(rows, v.GetCopies())
 		}
 	}
-	if len(rows) == 0 || len(rows) != len(list.GetVolumes()) {
+	if len(rows) == 0 || len(rows) != len(answer.GetVolumes()) {
 		return nil, fmt.Errorf("project %s must have only volumes with copies: %s", project, printed)
 	}
 	return rows, nil

@@ -272,7 +272,7 @@ func runMachineRebootAll(p *process, _ *site) {
 	for _, m := range p.machines {
 		boots[m.name] = m.boots
 	}
-	start := &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}, RebootOnly: true}
+	start := &commandpb.PatchStart{Id: ids.New(), Names: p.machineNames(), RebootOnly: true}
 	ask(p, start)
 	p.waitUntil(patience, func() bool { return !p.tx.PatchRound().Runs() })
 	round := p.tx.PatchRound()
@@ -287,7 +287,7 @@ func runMachineRebootAll(p *process, _ *site) {
 }
 
 func runMachinePatch(p *process, _ *site) {
-	ask(p, &commandpb.PatchStart{Id: ids.New(), Names: []string{"a", "b", "c"}})
+	ask(p, &commandpb.PatchStart{Id: ids.New(), Names: p.machineNames()})
 	p.waitUntil(patience, func() bool { return !p.tx.PatchRound().Runs() })
 	if round := p.tx.PatchRound(); round.GetError() != "" || len(round.GetPatched()) == 0 {
 		fail("no machine was patched, or not all: %s", round.GetError())

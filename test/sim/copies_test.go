@@ -74,17 +74,23 @@ func writerOf(w *world, v *copiespb.Volume) *replica {
 // that confirms the files.
 func replicate(w *world, v *copiespb.Volume, writer *replica) (current []string, isConfirmed bool) {
 	round := writer.takeRound(w)
+	acks := 0
 	for _, holder := range v.GetHolders() {
 		m := w.machine(holder.GetMachine())
 		r := m.replicas[v.GetId()]
-		if r == nil || r == writer || !takesRounds(m, w.machine(v.GetWriter())) || r.obeys != v.GetGeneration() {
+		if r == nil || r == writer || holder.GetLeaving() || !takesRounds(m, w.machine(v.GetWriter())) || r.obeys != v.GetGeneration() {
 			continue
 		}
 		writer.sendTo(r, v, round)
 		current = append(current, m.name)
-		isConfirmed = isConfirmed || slices.Contains(v.GetConfirmers(), m.name)
+		if slices.Contains(v.GetConfirmers(), m.name) {
+			acks++
+		}
 	}
-	return current, isConfirmed || len(v.GetConfirmers()) == 0
+
+	needed := min(v.Acknowledgments(), len(v.GetConfirmers()))
+	needsServers := needed < max(int(v.GetWantedAcks()), 1)
+	return current, acks >= needed && !(needsServers && w.machine(v.GetWriter()).isCutOff())
 }
 
 // keepVolumes follows the rows of the machine's volumes, until it has something to tell the cluster.
@@ -100,7 +106,9 @@ func (m *machine) keepVolumes() bool {
 		holding := &copiespb.Holding{Generation: v.GetGeneration()}
 		r := m.obey(v)
 		switch {
-		case v.GetRemoved() || holder.GetLeaving():
+		case holder.GetLeaving() && !v.GetRemoved() && slices.Contains(v.GetConfirmers(), m.name) && v.GetPhase() != copiespb.Volume_PHASE_HANDOVER:
+			continue // A takeover needs it until the writer has done without it.
+		case v.GetRemoved() || (holder.GetLeaving() && !isNeeded(v, m.name)):
 			delete(m.replicas, v.GetId())
 			holding.Deleted = true
 		case v.GetPhase() == copiespb.Volume_PHASE_HANDOVER:
@@ -114,9 +122,12 @@ func (m *machine) keepVolumes() bool {
 			holding.Broken = true
 		default:
 			current, isConfirmed := replicate(m.w, v, r)
-			if !slices.Equal(current, v.GetConfirmers()) && handover.Current(v, m.name).GetWriting() {
+			acks := min(v.GetWantedAcks(), uint32(len(current)))
+			isChange := !slices.Equal(current, v.GetConfirmers()) || acks != v.GetAcks()
+			if isChange && handover.Current(v, m.name).GetWriting() {
 				return m.send(m.serviceToken(), &commandpb.CopiesConfirmers{Request: &copiespb.SetConfirmersRequest{
-					Id: v.GetId(), Generation: v.GetGeneration(), ConfirmersVersion: v.GetConfirmersVersion(), Confirmers: current,
+					Id: v.GetId(), Generation: v.GetGeneration(), ConfirmersVersion: v.GetConfirmersVersion(),
+					Confirmers: current, Acks: acks,
 				}})
 			}
 			holding = writersHolding(v, r, isConfirmed)
@@ -126,6 +137,12 @@ func (m *machine) keepVolumes() bool {
 		}
 	}
 	return false
+}
+
+// isNeeded reports whether a handover may need the rounds of a machine that is to delete them.
+func isNeeded(v *copiespb.Volume, name string) bool {
+	isSource := v.GetPhase() == copiespb.Volume_PHASE_HANDOVER && v.GetHandover().GetSource() == name
+	return isSource || v.GetWriter() == name || slices.Contains(v.GetConfirmers(), name)
 }
 
 // obey stops the writes of an older generation, with a last round.

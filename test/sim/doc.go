@@ -3,7 +3,9 @@
 // The state machine, the plans of the leader and the plans of restores are the real ones. Runners, machine services,
 // apps and a user are models, which send the commands that the real ones send. A seed decides what the user does, who
 // takes the next step, and what fails. In each run the user types ten overlapping commands, while machines lose power
-// or fail in part, runners crash, tools fail and leaders change. After each step, the simulation checks these invariants:
+// or fail in part, runners crash, tools fail and leaders change. Each third run has five machines, of which two also lose
+// power at once, or are cut off together; -machines=5 gives all runs that many. After each step, the simulation checks these
+// invariants:
 //
 //   - No acknowledged write or upload is lost unless a command has given it up, and a revert leaves nothing of its update.
 //   - No app runs on half a site, and no backup has half a site.

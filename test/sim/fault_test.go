@@ -50,6 +50,9 @@ func injectFault(w *world) {
 		return
 	}
 	f := pick(w, allFaults()...)
+	if len(w.machines) >= 5 && w.chance(0.4) {
+		f = pick(w, pairFaults()...)
+	}
 	if f.inject(w) {
 		w.reach(f.name)
 	}

@@ -27,6 +27,7 @@ func checkInvariants(w *world) {
 	w.checkedVersion = w.version
 	checkExclusion(w)
 	checkDrains(w)
+	notePairs(w)
 	for _, s := range w.sites {
 		checkHold(s)
 		checkAppsHaveWholeSite(s)
@@ -94,12 +95,16 @@ func checkExclusion(w *world) {
 	}
 }
 
-// checkDrains checks that only one machine at a time is drained, and that a drain lets the operations finish which
+// checkDrains checks that the drained machines are a minority, of which one at most was planned, and that a drain lets the operations finish which
 // were changing the machine's data.
 func checkDrains(w *world) {
-	drained := slices.DeleteFunc(w.tx.Machines(), func(m *machinepb.Machine) bool { return m.GetDrain() == nil })
-	if len(drained) > 1 {
+	drained := w.tx.MachinesWithDrains()
+	isForFault := func(m *machinepb.Machine) bool { return m.GetDrain().GetReason() == machinepb.Drain_REASON_IMPAIRED }
+	if len(drained) > (len(w.machines)-1)/2 || len(slices.DeleteFunc(slices.Clone(drained), isForFault)) > 1 {
 		w.violate("the machines %s and %s both have a drain", drained[0].GetName(), drained[1].GetName())
+	}
+	if len(drained) > 1 {
+		w.reach("two drains at once")
 	}
 	for _, m := range w.machines {
 		noteAutomaticDrain(m)

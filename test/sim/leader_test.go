@@ -42,12 +42,13 @@ type leaderTask struct {
 
 // electLeader gives the cluster a leader if it has a quorum, and takes the leadership from a drained server.
 func electLeader(w *world) {
-	up := slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !m.isOn })
+	up := slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !m.isInContact() })
+	hasQuorum := len(up) > len(w.machines)/2
 	isDrained := func(m *machine) bool { return w.tx.Node(m.name).GetDrainedAt() != nil }
-	if w.leader != nil && (len(up) < 2 || !w.leader.machine.isOn || isDrained(w.leader.machine)) {
+	if w.leader != nil && (!hasQuorum || !w.leader.machine.isInContact() || isDrained(w.leader.machine)) {
 		endTerm(w)
 	}
-	if w.leader != nil || len(up) < 2 {
+	if w.leader != nil || !hasQuorum {
 		return
 	}
 	w.term++
@@ -155,7 +156,7 @@ func (t leaderTask) watchMachines() {
 	isInDoubt := func(m *machine) bool {
 		row := m.row()
 		isUnhealthy := row.GetDownSince() != nil || row.GetImpairment() != nil || row.GetDrain().IsAutomatic()
-		return !m.isOn || m.partialFault() != nil || isUnhealthy
+		return !m.isInContact() || m.partialFault() != nil || isUnhealthy
 	}
 	hasWork := func() bool { return slices.ContainsFunc(t.machines, isInDoubt) }
 	for {
@@ -186,9 +187,10 @@ func (t leaderTask) drainMachines() {
 // DrainStatus implements drain.Servers.
 func (t leaderTask) DrainStatus(_ context.Context, req *clusterpb.DrainStatusRequest) (*clusterpb.DrainStatusResponse, error) {
 	m := t.machine(req.GetNode())
-	status := &clusterpb.DrainStatusResponse{Stopped: !m.isOn, Leader: m == t.term.machine, Voters: 3, Needed: 2}
+	voters := uint32(len(t.machines))
+	status := &clusterpb.DrainStatusResponse{Stopped: !m.isOn, Leader: m == t.term.machine, Voters: voters, Needed: voters/2 + 1}
 	for _, other := range t.machines {
-		if other != m && other.isOn {
+		if other != m && other.isInContact() {
 			status.Ready++
 		}
 	}
@@ -199,7 +201,7 @@ func (t leaderTask) DrainStatus(_ context.Context, req *clusterpb.DrainStatusReq
 func (t leaderTask) Members(context.Context, *clusterpb.MembersRequest) (*clusterpb.MembersResponse, error) {
 	answer := &clusterpb.MembersResponse{}
 	for _, m := range t.machines {
-		if m.isOn {
+		if m.isInContact() {
 			answer.Members = append(answer.Members, &clusterpb.Member{Node: m.node(), AppliedIndex: t.index})
 		}
 	}
@@ -222,7 +224,7 @@ func (t leaderTask) listMachines(context.Context, *machinepb.ListRequest) (*mach
 	answer := &machinepb.ListResponse{Check: &machinepb.CheckResponse{Survives: true}}
 	for _, m := range t.machines {
 		answer.Check.Machines = append(answer.Check.Machines, &machinepb.Check{Machine: m.name})
-		status := &machinepb.Status{Machine: m.row(), Registered: true, Up: m.isOn}
+		status := &machinepb.Status{Machine: m.row(), Registered: true, Up: m.isInContact()}
 		if m == t.term.machine {
 			status.Roles = []string{"leader"}
 		}

@@ -10,5 +10,5 @@ import (
 func TestNewSeeds(t *testing.T) {
 	first := rand.Uint64N(1 << 48)
 	t.Logf("the first seed is %d", first)
-	checkReached(t, runSeeds(t, first, 10_000, twinEveryLong))
+	checkReached(t, runSeeds(t, 0, first, 10_000, twinEveryLong))
 }

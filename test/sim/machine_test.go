@@ -53,6 +53,13 @@ func (w *world) machine(name string) *machine {
 	return w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.name == name })]
 }
 
+func (w *world) machineNames() (names []string) {
+	for _, m := range w.machines {
+		names = append(names, m.name)
+	}
+	return names
+}
+
 func (m *machine) row() *machinepb.Machine { return m.w.tx.Machine(m.name) }
 func (m *machine) serviceToken() string    { return "machine-" + m.name }
 func (m *machine) runnerToken() string     { return "runner-" + m.name }
@@ -111,6 +118,9 @@ func (m *machine) stopRunner() {
 
 // step does one thing that is due, and reports whether there was any.
 func (m *machine) step() bool {
+	if m.isCutOff() {
+		return time.Since(m.w.partition.since) >= detachAfter && m.detachRunner()
+	}
 	if !m.isOn || m.w.leader == nil {
 		return m.silence() >= detachAfter && m.detachRunner()
 	}

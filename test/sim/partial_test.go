@@ -9,7 +9,7 @@ import (
 	"waypoint/api/machinepb"
 )
 
-// partialFault is a fault of a machine that stays on. One machine at a time has one. Exactly one of the last three
+// partialFault is a fault of a machine that stays on. Fewer than half of the machines have one at a time. Exactly one of the last three
 // fields is set.
 type partialFault struct {
 	since, until time.Time
@@ -47,7 +47,8 @@ func stallDisk(w *world) bool {
 
 func failInPart(m *machine, what string, f partialFault) bool {
 	w := m.w
-	if slices.ContainsFunc(w.machines, func(other *machine) bool { return other.fault != nil }) {
+	faulty := slices.DeleteFunc(slices.Clone(w.machines), func(other *machine) bool { return other.fault == nil })
+	if m.fault != nil || len(faulty) >= (len(w.machines)-1)/2 {
 		return false
 	}
 
@@ -60,6 +61,9 @@ func failInPart(m *machine, what string, f partialFault) bool {
 
 // brokenSince returns since when the link between two machines is broken, or the zero time.
 func brokenSince(a, b *machine) time.Time {
+	if a.isCutOff() != b.isCutOff() {
+		return a.w.partition.since
+	}
 	for _, ends := range [][2]*machine{{a, b}, {b, a}} {
 		if f := ends[0].partialFault(); f != nil && f.peer == ends[1] {
 			return f.since

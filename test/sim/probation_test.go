@@ -17,7 +17,7 @@ const (
 // The tasks of the leader are real here, and so is all that the state machine makes of volumes, databases and backups.
 func TestTheLastReleaseReadsWhatAProbationWrites(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
-	o := options{lastRelease: released.LastReader(t, "../..")}
+	o := options{machines: 3, lastRelease: released.LastReader(t, "../..")}
 	for seed := uint64(1); seed <= probationSeeds; seed++ {
 		if r := run(t, seed, o); r.violation != "" {
 			t.Errorf("seed %d: %s", seed, r.violation)

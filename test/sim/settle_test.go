@@ -92,7 +92,7 @@ func awaitRest(p *process) {
 
 // business says what the cluster is doing, or returns "".
 func business(w *world) string {
-	isOff := func(m *machine) bool { return !m.isOn || m.idleAt != w.version || m.fault != nil }
+	isOff := func(m *machine) bool { return !m.isInContact() || m.idleAt != w.version || m.fault != nil }
 	isChanging := func(v *copiespb.Volume) bool { return v.GetRemoved() || (v.GetFill() == nil && !w.tx.IsInUse(v)) }
 	switch {
 	case len(activeJobs(w)) > 0:

@@ -15,7 +15,7 @@ import (
 	"waypoint/protocol"
 )
 
-// setUp makes a cluster of three machines with a swarm, perhaps a bucket, and a project that has nothing yet.
+// setUp makes a cluster of the machines with a swarm, perhaps a bucket, and a project that has nothing yet.
 func setUp(p *process) {
 	first := p.machines[0]
 	nodeVersion := protocol.Current().GetNode().GetCurrent()

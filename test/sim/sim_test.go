@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"maps"
 	"runtime/debug"
@@ -11,9 +12,10 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 0, "the first seed of TestSeeds, in the place of the fixed ones")
-	seedCount = flag.Uint64("seeds", 1, "how many seeds to run from -seed on")
-	trace     = flag.Bool("trace", false, "print the trace of each run")
+	firstSeed    = flag.Uint64("seed", 0, "the first seed of TestSeeds, in the place of the fixed ones")
+	seedCount    = flag.Uint64("seeds", 1, "how many seeds to run from -seed on")
+	machineCount = flag.Int("machines", 0, "how many machines each run has; by default five for each third seed, and else three")
+	trace        = flag.Bool("trace", false, "print the trace of each run")
 )
 
 const (
@@ -35,13 +37,22 @@ func run(t *testing.T, seed uint64, o options) (r result) {
 	return r
 }
 
+// machinesOf returns the size of a seed's cluster.
+func machinesOf(seed uint64) int {
+	if seed%3 == 0 {
+		return 5
+	}
+	return 3
+}
+
 // runSeeds reports the seeds that violate something, and the trace of the first. It returns what the runs have reached.
-func runSeeds(t *testing.T, first, count, twinEvery uint64) map[string]int {
+// With 0 machines, each seed has its own number.
+func runSeeds(t *testing.T, machines int, first, count, twinEvery uint64) map[string]int {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // A run keeps little, and makes much garbage.
 	reached := map[string]int{}
 	failures := 0
 	for seed := first; seed < first+count && failures < maxFailures; seed++ {
-		o := options{hasTwin: seed%twinEvery == 0, isTraced: *trace}
+		o := options{machines: cmp.Or(machines, machinesOf(seed)), hasTwin: seed%twinEvery == 0, isTraced: *trace}
 		r := run(t, seed, o)
 		for what, times := range r.reached {
 			reached[what] += times
@@ -55,7 +66,8 @@ func runSeeds(t *testing.T, first, count, twinEvery uint64) map[string]int {
 		}
 		if r.violation != "" {
 			failures++
-			t.Errorf("%s\nrepeat this with: go test ./test/sim -run=TestSeeds -seed=%d", formatTrace([]string{r.violation}), seed)
+			t.Errorf("%s\nrepeat this with: go test ./test/sim -run=TestSeeds -machines=%d -seed=%d",
+				formatTrace([]string{r.violation}), o.machines, seed)
 		}
 	}
 	return reached
@@ -64,9 +76,9 @@ func runSeeds(t *testing.T, first, count, twinEvery uint64) map[string]int {
 func TestSeeds(t *testing.T) {
 	switch {
 	case *firstSeed != 0 && *seedCount == 1:
-		runSeeds(t, *firstSeed, 1, 1)
+		runSeeds(t, *machineCount, *firstSeed, 1, 1)
 	case *firstSeed != 0:
-		checkReached(t, runSeeds(t, *firstSeed, *seedCount, twinEveryLong))
+		checkReached(t, runSeeds(t, *machineCount, *firstSeed, *seedCount, twinEveryLong))
 	default:
 		checkReached(t, runFixedSeeds(t))
 	}
@@ -76,10 +88,10 @@ func TestSeeds(t *testing.T) {
 // seeds other courses.
 func runFixedSeeds(t *testing.T) map[string]int {
 	const batch = 10
-	reached := runSeeds(t, 1, fixedSeeds, twinEveryFixed)
+	reached := runSeeds(t, *machineCount, 1, fixedSeeds, twinEveryFixed)
 	isMissing := func(what string) bool { return reached[what] == 0 }
 	for last := uint64(fixedSeeds); last < maxFixedSeeds && !t.Failed() && slices.ContainsFunc(goals(), isMissing); last += batch {
-		for what, times := range runSeeds(t, last+1, batch, twinEveryLong) {
+		for what, times := range runSeeds(t, *machineCount, last+1, batch, twinEveryLong) {
 			reached[what] += times
 		}
 	}
@@ -102,6 +114,9 @@ func goals() []string {
 		"a restore from the snapshot of a backup", "the installation of a clone", "the undo of an unfinished restore",
 		"the backup to the bucket within a restore", "an automatic drain", "an automatic drain during an update",
 		"an automatic drain during a restore", "an impairment during an admin's drain", "the last backup of a workspace",
+	}
+	if *machineCount == 0 || *machineCount >= 5 {
+		wanted = append(wanted, "two power cuts", "a partition", "a rebuilt copy", "two drains at once", "a failover without two machines")
 	}
 	for _, c := range userCommands() {
 		wanted = append(wanted, "waypoint "+c.name)
@@ -127,8 +142,8 @@ func checkReached(t *testing.T, reached map[string]int) {
 
 func TestASeedRepeatsItsRun(t *testing.T) {
 	for seed := range uint64(3) {
-		first := run(t, seed, options{isTraced: true})
-		second := run(t, seed, options{isTraced: true})
+		first := run(t, seed, options{machines: machinesOf(seed), isTraced: true})
+		second := run(t, seed, options{machines: machinesOf(seed), isTraced: true})
 		for i, line := range first.trace {
 			if i >= len(second.trace) || line != second.trace[i] {
 				t.Fatalf("the second run of seed %d differs in the last of these lines:\n%s", seed, formatTrace(first.trace[:i+1]))

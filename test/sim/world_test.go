@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"waypoint/internal/task"
@@ -41,6 +42,7 @@ type world struct {
 	storage   *storage
 	sites     []*site
 	faults    faults
+	partition partition
 	result    result
 	isTraced  bool
 	hasMoved  bool // something has happened in this round
@@ -63,6 +65,7 @@ type result struct {
 
 // options say how closely a run is watched. They do not change its course.
 type options struct {
+	machines int // from 3 to 5
 	isTraced bool
 	hasTwin  bool
 	// lastRelease is set for a cluster whose release is on probation. It must be able to read all that is written.
@@ -90,7 +93,7 @@ func simulate(ctx context.Context, seed uint64, o options) result {
 		w.shape.hasBucket = true
 	}
 	w.tracef("the project has the volumes %v; a database: %t; a bucket: %t", w.shape.volumes, w.shape.hasDatabase, w.shape.hasBucket)
-	for _, name := range []string{"a", "b", "c"} {
+	for _, name := range strings.Split("abcde", "")[:o.machines] {
 		w.machines = append(w.machines, newMachine(w, name))
 	}
 	main := spawn(w, "user", func(p *process) {
@@ -137,6 +140,7 @@ func (w *world) round() {
 	for _, m := range w.machines {
 		m.followPower()
 	}
+	w.partition.follow(w)
 	electLeader(w)
 	renewLeases(w)
 	w.processes = slices.DeleteFunc(w.processes, func(p *process) bool { return p.ended })
