@@ -74,7 +74,8 @@ func Releases() []ReleaseRow {
 			Entrypoint: Span{1, 1},
 			Node:       Span{9, 10},
 			Changes: "With node version 10, jobs need consent before they lose data, copies of a site begin offline " +
-				"and behind the login, and the swarm's leader is kept as a spare. API version 2 has the requests for that.",
+				"and behind the login, the swarm's leader is kept as a spare, and the data of five servers survives any two. " +
+				"API version 2 has the requests for that.",
 		},
 	}, linkedReleases()...)
 }
