@@ -67,7 +67,7 @@ func (h *holder) copy(ctx context.Context, files *btrfs.Volume, v *copiespb.Volu
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	return h.tendAsides(files)(ctx)
+	return asideKeeper{h, files}.run(ctx)
 }
 
 // offer returns the round that a machine with these rounds reports.

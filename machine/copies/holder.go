@@ -145,7 +145,7 @@ func (h *holder) play(ctx context.Context, v *copiespb.Volume, r role) error {
 		return h.copy(ctx, files, v, r)
 	}
 	if !v.GetRemoved() {
-		if err := h.outlastAsides(ctx, files, r); err != nil {
+		if err := (asideKeeper{h, files}).outlast(ctx, r); err != nil {
 			return err
 		}
 	}

@@ -111,25 +111,29 @@ func (h *holder) setAside(files *btrfs.Volume, v *copiespb.Volume, generation ui
 	return nil
 }
 
-// tendAsides returns a function that calls pruneAsides regularly, until its context ends.
-func (h *holder) tendAsides(files *btrfs.Volume) func(context.Context) error {
-	return func(ctx context.Context) error {
-		for {
-			_, err := h.pruneAsides(files)
-			h.warn(ctx, "failed to delete old files", err)
-			if err := task.Sleep(ctx, asideInterval); err != nil {
-				return err
-			}
+// asideKeeper deletes the asides of a volume when they are due, and reports the others.
+type asideKeeper struct {
+	holder *holder
+	files  *btrfs.Volume
+}
+
+// run looks at the asides regularly, until its context ends.
+func (k asideKeeper) run(ctx context.Context) error {
+	for {
+		_, err := k.prune()
+		k.holder.warn(ctx, "failed to delete old files", err)
+		if err := task.Sleep(ctx, asideInterval); err != nil {
+			return err
 		}
 	}
 }
 
-// outlastAsides returns when a machine that is to delete its copy has no aside left. A former writer is replaced while
-// it is away, and what only it has must be kept for the user all the same.
-func (h *holder) outlastAsides(ctx context.Context, files *btrfs.Volume, r role) error {
-	h.resetReport(&copiespb.Holding{Generation: r.generation})
+// outlast returns when a machine that is to delete its copy has no aside left. A former writer is replaced while it is
+// away, and what only it has must be kept for the user all the same.
+func (k asideKeeper) outlast(ctx context.Context, r role) error {
+	k.holder.resetReport(&copiespb.Holding{Generation: r.generation})
 	for {
-		kept, err := h.pruneAsides(files)
+		kept, err := k.prune()
 		if err != nil || kept == 0 {
 			return err
 		}
@@ -139,21 +143,21 @@ func (h *holder) outlastAsides(ctx context.Context, files *btrfs.Volume, r role)
 	}
 }
 
-// pruneAsides deletes the asides that are due, and reports the others. It returns how many those are.
-func (h *holder) pruneAsides(files *btrfs.Volume) (int, error) {
-	v := h.volume()
-	asides, err := files.Asides()
+// prune is one look at the asides. It returns how many are left.
+func (k asideKeeper) prune() (int, error) {
+	v := k.holder.volume()
+	asides, err := k.files.Asides()
 	var kept []*copiespb.Aside
 	for _, aside := range asides {
 		until := aside.Since.Add(asideTime)
 		if isCarriedOn(v, aside.Generation) || time.Now().After(until) {
-			err = errors.Join(err, files.DeleteAside(aside.Generation))
+			err = errors.Join(err, k.files.DeleteAside(aside.Generation))
 		} else {
 			kept = append(kept, &copiespb.Aside{Path: aside.Path, KeptUntil: timestamppb.New(until)})
 		}
 	}
 
-	h.report(func(holding *copiespb.Holding) { holding.Asides = kept[max(0, len(kept)-maxListed):] })
+	k.holder.report(func(holding *copiespb.Holding) { holding.Asides = kept[max(0, len(kept)-maxListed):] })
 	return len(kept), err
 }
 

@@ -85,7 +85,8 @@ func (h *holder) write(ctx context.Context, files *btrfs.Volume, v *copiespb.Vol
 	h.logger.Info("this machine writes to the volume", "generation", w.generation)
 	sizes := &sizeKeeper{writer: w}
 	return task.Run(ctx, w.watch, w.runSenders, w.keepConfirmers, w.keepApproving, sizes.run, snapshotKeeper{w}.run,
-		w.publish, w.takeSnapshots, w.fill, w.refresh, w.subpaths.run, comparer{w}.run, cloneKeeper{writer: w}.run, h.tendAsides(files))
+		w.publish, w.takeSnapshots, w.fill, w.refresh, w.subpaths.run, comparer{w}.run, cloneKeeper{writer: w}.run,
+		asideKeeper{h, files}.run)
 }
 
 // errLacking means that a machine is the writer, but does not have the files that it should continue with.
