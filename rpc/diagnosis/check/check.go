@@ -78,7 +78,7 @@ func Run(c *inventory.Cluster, statuses ...*machinepb.Status) *machinepb.CheckRe
 	k.checkStores()
 	k.checkOnlyMachine()
 	k.checkUnattended()
-	k.checkPairs()
+	checkPairs(k)
 	for _, m := range c.Machines {
 		k.checkPauses(k.forecast(m.Name))
 	}

@@ -23,8 +23,14 @@ type pair [2]string
 
 func (p pair) has(machine string) bool { return p[0] == machine || p[1] == machine }
 
+// pairChecker adds the findings about pairs to a result.
+type pairChecker struct {
+	*inventory.Cluster
+	result *machinepb.CheckResponse
+}
+
 // pairsOf returns all pairs among the named machines that are up.
-func (k *checker) pairsOf(names []string) (all []pair) {
+func (k pairChecker) pairsOf(names []string) (all []pair) {
 	names = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
 		m := k.MachineOf(name)
 		return m == nil || !m.Up()
@@ -38,7 +44,7 @@ func (k *checker) pairsOf(names []string) (all []pair) {
 }
 
 // addPair records a finding about two machines.
-func (k *checker) addPair(p pair, f *machinepb.Finding) {
+func (k pairChecker) addPair(p pair, f *machinepb.Finding) {
 	if k.Disposable[f.GetApp().GetProject()+"/"+f.GetApp().GetWorkspace()] {
 		return
 	}
@@ -54,7 +60,7 @@ func (k *checker) addPair(p pair, f *machinepb.Finding) {
 }
 
 // checkPairs looks for what two failures stop, unless any two stop the servers.
-func (k *checker) checkPairs() {
+func checkPairs(k *checker) {
 	voters := k.newGroup(func(m *inventory.Machine) bool { return m.Server != nil && m.Server.Voter }, serverAvailable)
 	if len(voters.machines) < votersForTwo {
 		return
@@ -66,6 +72,10 @@ func (k *checker) checkPairs() {
 	}
 
 	k.result.ToleratedFailures = 2
+	pairChecker{k.Cluster, k.result}.run()
+}
+
+func (k pairChecker) run() {
 	k.checkManagerPairs()
 	for _, app := range k.Apps {
 		k.checkAppPairs(app)
@@ -76,7 +86,7 @@ func (k *checker) checkPairs() {
 	for _, db := range k.Databases {
 		k.checkDatabasePairs(db)
 	}
-	if shortage := k.MemoryShortage(2); shortage != nil {
+	if shortage := inventory.MemoryShortage(k.Cluster, 2); shortage != nil {
 		text := fmt.Sprintf("their instances use %s of memory, but the other machines have only %s free",
 			amount.Bytes(shortage.Used), amount.Bytes(shortage.Free))
 		k.addPair(pair(shortage.Machines), outage(Memory, nil, text, "add memory or a machine, or run fewer replicas"))
@@ -86,15 +96,18 @@ func (k *checker) checkPairs() {
 	}
 }
 
-func namesOf(machines []*inventory.Machine) (names []string) {
-	for _, m := range machines {
-		names = append(names, m.Name)
+// namesWhere returns the names of the machines that meet a condition.
+func (k pairChecker) namesWhere(condition func(*inventory.Machine) bool) (names []string) {
+	for _, m := range k.Machines {
+		if condition(m) {
+			names = append(names, m.Name)
+		}
 	}
 	return names
 }
 
-func (k *checker) checkManagerPairs() {
-	available := namesOf(k.where(func(m *inventory.Machine) bool { return isManager(m) && runnerAvailable(m) }))
+func (k pairChecker) checkManagerPairs() {
+	available := k.namesWhere(func(m *inventory.Machine) bool { return isManager(m) && runnerAvailable(m) })
 	total, left := max(k.SwarmManagers, len(available)), len(available)-2
 	if left > total/2 {
 		return
@@ -107,8 +120,8 @@ func (k *checker) checkManagerPairs() {
 }
 
 // checkAppPairs finds an app that only two machines can run.
-func (k *checker) checkAppPairs(app inventory.App) {
-	able := namesOf(k.where(func(m *inventory.Machine) bool { return takesInstances(m) && m.Matches(app.Placement) }))
+func (k pairChecker) checkAppPairs(app inventory.App) {
+	able := k.namesWhere(func(m *inventory.Machine) bool { return takesInstances(m) && m.Matches(app.Placement) })
 	if app.Replicas == 0 || !app.Platform.Moves() || len(able) != 2 {
 		return
 	}
@@ -122,7 +135,7 @@ func (k *checker) checkAppPairs(app inventory.App) {
 }
 
 // checkVolumePairs finds the copies without which no other takes over from the writer.
-func (k *checker) checkVolumePairs(volume inventory.Volume) {
+func (k pairChecker) checkVolumePairs(volume inventory.Volume) {
 	v, name := volume.Copies, inventory.Title("volume", volume.Ref)
 	remedy := "wait for its copies to catch up: " + seeVolumes
 	if v.GetOptions().GetCopies() < 3 {
@@ -143,7 +156,7 @@ func (k *checker) checkVolumePairs(volume inventory.Volume) {
 }
 
 // checkDatabasePairs finds the members without which a database has no primary, or its primary no replica.
-func (k *checker) checkDatabasePairs(db inventory.Database) {
+func (k pairChecker) checkDatabasePairs(db inventory.Database) {
 	serving := slices.DeleteFunc(slices.Clone(db.Members), func(m inventory.Member) bool { return !m.Serves() })
 	var machines []string
 	for _, m := range serving {

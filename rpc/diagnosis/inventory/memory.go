@@ -12,7 +12,7 @@ type Shortage struct {
 }
 
 // MemoryShortage returns the worst shortage after the loss of some machines, as far as their last reports show, or nil.
-func (c *Cluster) MemoryShortage(failures int) *Shortage {
+func MemoryShortage(c *Cluster, failures int) *Shortage {
 	var working []*Machine
 	var free uint64
 	for _, m := range c.Machines {

@@ -7,6 +7,7 @@ import (
 	"waypoint/api/clusterpb"
 	"waypoint/api/notifypb"
 	"waypoint/internal/amount"
+	"waypoint/rpc/diagnosis/inventory"
 )
 
 // FailoverMemory is the kind of problems that checkCapacity finds.
@@ -16,7 +17,7 @@ const FailoverMemory Kind = "failover-memory"
 func (s *scan) checkCapacity() {
 	key := keyOf(notifypb.TypeServer, "capacity")
 	for failures := range min(clusterpb.QuorumOf(s.Servers).Spare(), s.State.ToleratedFailures()) {
-		shortage := s.cluster.MemoryShortage(failures + 1)
+		shortage := inventory.MemoryShortage(s.cluster, failures+1)
 		if shortage == nil {
 			continue
 		}
