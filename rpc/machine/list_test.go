@@ -26,6 +26,7 @@ func (s *surveyed) deployOnCopies(project string) {
 	putRow(s, &copiespb.Volume{
 		Id: project, Project: project, Workspace: "default", Name: "data", Phase: copiespb.Volume_PHASE_ACTIVE,
 		Writer: "a", Confirmers: []string{"b"}, Holders: []*copiespb.Holder{{Machine: "a"}, {Machine: "b"}, {Machine: "c"}},
+		Options: &copiespb.Options{Copies: 3},
 	})
 }
 

@@ -18,8 +18,8 @@ func withoutButton() map[problems.Kind]string {
 	const needsSSH = "it needs SSH"
 	return map[problems.Kind]string{
 		problems.MachineOff: needsSSH, problems.MixedCPUs: needsSSH, problems.SystemOutdated: needsSSH,
-		problems.ReleaseAvailable: needsSSH,
-		problems.ClockDiffers:     needsSSH, problems.RunnerLost: needsSSH, problems.DNSProviderFails: needsSSH,
+		problems.ReleaseAvailable: needsSSH, problems.FailoverMemory: needsSSH,
+		problems.ClockDiffers: needsSSH, problems.RunnerLost: needsSSH, problems.DNSProviderFails: needsSSH,
 		problems.DNSProviderDiffers: needsSSH, problems.LogsDeleted: needsSSH, problems.DiskFull: needsSSH,
 		problems.PausedForDisk: needsSSH, problems.DiskExhausted: needsSSH, problems.MachineImpaired: needsSSH,
 		problems.NetworkImpaired: "the fix depends on the machine's own firewall and routes",

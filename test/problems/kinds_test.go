@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"waypoint/api/actorpb"
 	"waypoint/api/backuppb"
@@ -121,6 +122,9 @@ func machineExamples() map[problems.Kind]example {
 			for name, used := range map[string]uint64{"a": 0, "b": 3 << 30, "c": 0} {
 				w.machine(name, func(m *machinepb.Machine) {
 					m.Facts.MemoryBytes, m.Facts.MemoryAvailableBytes, m.MovableMemoryBytes = 4<<30, 1<<30, used
+
+					// These machines report only once, and the notification waits for longer than a report counts.
+					m.ReportedAt = timestamppb.New(time.Now().Add(2 * problems.SlowGrace))
 				})
 			}
 		}},
