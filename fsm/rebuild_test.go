@@ -6,6 +6,7 @@ import (
 
 	"waypoint/api/commandpb"
 	"waypoint/api/machinepb"
+	"waypoint/database/members"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -78,5 +79,21 @@ func TestOnlyFiveMachinesDrainAnImpairedOneBesideMaintenance(t *testing.T) {
 	for _, names := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d"}} {
 		m := newShop(t).withMachines(names...)
 		m.refused(errs.StaleAttempt, drainBesideMaintenance(m))
+	}
+}
+
+func TestNoJobLearnsOfAFailedMachineBeforeTheUpgradeIsFinalized(t *testing.T) {
+	m := newShop(t).withMachines("a", "b", "c", "d")
+	m.lose("a")
+	hasFailed := func() bool { return members.Hosts(m.store.Read(), m.now).Machine("a").GetFailed() }
+	if !hasFailed() {
+		t.Error("the lost machine has not failed")
+	}
+
+	entry := m.store.Begin()
+	entry.Command().SetNodeVersion(9)
+	entry.Commit(m.index, m.now)
+	if hasFailed() {
+		t.Error("the machine has failed for a job, which would add a member that release 0.7 does not know")
 	}
 }

@@ -19,13 +19,15 @@ func Hosts(tx *state.Tx, now time.Time) *databasepb.Hosts {
 		}
 	}
 
+	// A repair gives the member on a failed machine a successor, whose name release 0.7 does not know.
+	isFinalized := tx.Meta().NodeVersion >= 10
 	hosts := &databasepb.Hosts{ToleratedFailures: uint32(tx.ToleratedFailures())}
 	for _, m := range tx.Machines() {
 		host := &databasepb.Host{
 			Name:    m.GetName(),
 			Zone:    tx.ZoneOf(m.GetName()),
 			Members: counts[m.GetName()],
-			Failed:  state.StatusOf(m).HasFailed(),
+			Failed:  isFinalized && state.StatusOf(m).HasFailed(),
 			GivenUp: tx.IsGivenUp(m, now),
 		}
 		if size, free := m.GetFacts().GetDiskBytes(), m.GetFacts().GetDiskFreeBytes(); size > 0 {
