@@ -193,6 +193,26 @@ func branchToSnapshot(o *op, v *copiespb.Volume, s *copiespb.Snapshot) {
 	addBranch(o, v.GetProject(), b)
 }
 
+// dropBranchIfAbandoned takes back what branchToSnapshot has recorded if a change of a volume gives up its restore, as
+// the failure of its writer does. The volume then keeps the files that it had.
+func dropBranchIfAbandoned(o *op, old, next *copiespb.Volume) {
+	restore := old.GetHandover()
+	isGivenUp := restore.GetSnapshotId() != "" && next.GetHandover().GetSnapshotId() == "" && next.GetGeneration() == old.GetGeneration()
+	if !isGivenUp || old.GetPhase() != copiespb.Volume_PHASE_HANDOVER || !o.active(nodeVersion10) {
+		return
+	}
+
+	row := proto.CloneOf(o.Project(old.GetProject()))
+	at := slices.IndexFunc(row.GetBranches(), func(b *projectpb.Branch) bool {
+		isOfVolume := b.GetWorkspace() == old.GetWorkspace() && slices.Equal(b.GetVolumes(), []string{old.GetName()})
+		return isOfVolume && b.GetSourceId() == restore.GetSnapshotId() && proto.Equal(b.GetCreatedAt(), restore.GetStartedAt())
+	})
+	if at >= 0 { // The restores of atomic updates have no branch yet.
+		row.Branches = slices.Delete(row.Branches, at, at+1)
+		state.Put(o.WriteTx, row)
+	}
+}
+
 // branchAfterRecreate records the return of a deleted part, which has no step but its job's end.
 func branchAfterRecreate(o *op, job *jobpb.Job) {
 	if job.GetState() != jobpb.State_STATE_SUCCEEDED {

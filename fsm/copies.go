@@ -47,6 +47,7 @@ func putCopies(o *op, v *copiespb.Volume) (differs bool) {
 		return false
 	}
 	followWriter(o, v)
+	dropBranchIfAbandoned(o, old, v)
 	if v.GetRemoved() && len(v.GetHolders()) == 0 {
 		state.Delete(o.WriteTx, v)
 	} else {

@@ -39,6 +39,26 @@ func (m *machine) takeOver() {
 	m.confirmers("data", before.GetWriter(), after.GetConfirmers()[0])
 }
 
+func TestARestoreThatATakeoverGivesUpBeginsNoBranch(t *testing.T) {
+	m := newStores(t).withCopies("data")
+	m.takeSnapshot("earlier", copiespb.Snapshot_KIND_DEPLOYMENT, 1)
+	m.endUp()
+	request := &copiespb.RestoreRequest{Project: "shop", Workspace: "default", Name: "data", SnapshotId: "earlier"}
+	m.ok(m.do(&commandpb.CopiesRestore{Request: request, SnapshotId: "present"}))
+	if branches := m.store.Read().Project("shop").GetBranches(); len(branches) != 1 {
+		t.Fatalf("the branches are %v, want that of the restore", branches)
+	}
+
+	m.lose("a")
+	m.hasRound("data", 9, "b", "c")
+	if base := m.copies("data").GetBase(); base.GetSequence() != 9 {
+		t.Fatalf("the volume goes on with %v, want its present files", base)
+	}
+	if branches := m.store.Read().Project("shop").GetBranches(); len(branches) > 0 {
+		t.Errorf("the branches are %v, want none", branches)
+	}
+}
+
 func TestTheEarlierRoundsOfTwoTakeoversAreKept(t *testing.T) {
 	m := newStores(t).withCopies("data")
 	for range 3 {
