@@ -60,6 +60,10 @@ func beginRefresh(o *op, job *jobpb.Job) error {
 	if err := cmp.Or(checkForkSource(o, spec), checkNothingDeploys(o, spec)); err != nil {
 		return err
 	}
+	// A failed update outlasts its job until it is reverted, and that cannot succeed in a fork that has given up its data.
+	if err := checkConditions(o, state.WorkspaceOf(spec), state.ActionRemoveVolume, state.Forking, state.Restoring); err != nil {
+		return err
+	}
 	if err := setAccess(o, spec, fork, fork.GetFrom(), fork.GetWorkspace()); err != nil {
 		return err
 	}

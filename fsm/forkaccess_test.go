@@ -10,6 +10,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/jobpb"
 	"waypoint/api/previewpb"
+	"waypoint/api/updatepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 )
@@ -171,6 +172,20 @@ func TestARefreshClosesTheForkAndKeepsItsVersionsThroughInterruptions(t *testing
 	m.wantPending(nil)
 	if recipe := m.store.Read().Recipe("own"); recipe != nil {
 		t.Errorf("the recipe %v is left, want none", recipe)
+	}
+}
+
+func TestAForkIsNotRefreshedWhileItsUpdateIsReverted(t *testing.T) {
+	m := withTry(t, &jobpb.ForkWork{})
+	up := upOfAllApps()
+	up.Workspace = "try"
+	m.startAlone("update", up)
+	m.ok(m.updateStep("update", updatepb.Step_STEP_BEGIN))
+	m.ok(m.lead(&commandpb.JobExpire{Fence: fenceOf("update", 1), RestoreId: "revert"}))
+
+	m.refused(errs.Conflict, m.do(&commandpb.JobSubmit{Id: "refresh", Spec: intoTry(&jobpb.ForkWork{Refresh: true})}))
+	if fork := m.store.Read().Fork("shop", "try"); !fork.GetComplete() {
+		t.Errorf("the fork is %v, want it to keep its data", fork)
 	}
 }
 
