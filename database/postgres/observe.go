@@ -76,6 +76,7 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		"running custom bootstrap script", "restoring",
 	)
 	primary := members[leader]
+	newest := newestPosition(members, leader)
 	all := make(map[string]database.Observed, len(members))
 	for name, p := range members {
 		s := &databasepb.MemberStatus{Timeline: p.Timeline, Draining: p.Tags.NoSync}
@@ -98,8 +99,8 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		default:
 			s.Role = databasepb.Role_ROLE_REPLICA
 		}
-		if p.Position > 0 && primary.Position > p.Position {
-			s.LagBytes = primary.Position - p.Position
+		if p.Position > 0 && newest > p.Position {
+			s.LagBytes = newest - p.Position
 		}
 		observed := database.Observed{Status: s, Task: p.Tags.Task, Lease: p.lease}
 		if name == leader {
@@ -108,6 +109,18 @@ func (Engine) Observe(keys []database.Key) (map[string]database.Observed, bool) 
 		all[name] = observed
 	}
 	return all, settings.Synchronous
+}
+
+// newestPosition returns the position in the WAL from which lags count. Without a primary it is that of the member which
+// has the most, so that a repair can choose this one.
+func newestPosition(members map[string]published, leader string) (newest uint64) {
+	if primary, found := members[leader]; found {
+		return primary.Position
+	}
+	for _, p := range members {
+		newest = max(newest, p.Position)
+	}
+	return newest
 }
 
 // promotionOf reads the key "history", see update_cluster_history in Patroni's ha.py. Each line has a timeline that has

@@ -27,3 +27,13 @@ func TestOnlyAReplicaThatStreamsCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutAPrimaryLagsCountFromTheNewestMember(t *testing.T) {
+	observed, _ := Engine{}.Observe([]database.Key{
+		{Name: keyPrefix + "db/members/db-2", Value: []byte(`{"role":"replica","state":"running","xlog_location":100}`)},
+		{Name: keyPrefix + "db/members/db-3", Value: []byte(`{"role":"replica","state":"running","xlog_location":130}`)},
+	})
+	if older, newer := observed["db-2"].Status.GetLagBytes(), observed["db-3"].Status.GetLagBytes(); older != 30 || newer != 0 {
+		t.Errorf("the lags are %d and %d, want 30 and 0", older, newer)
+	}
+}

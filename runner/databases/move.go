@@ -49,7 +49,7 @@ func (j *Job) Move(ctx context.Context, name, host string) (string, error) {
 	if err := t.containers().RemoveMember(ctx, elsewhere[0].GetName()); err != nil {
 		return "", err
 	}
-	if err := t.continueAlone(ctx, successor, false); err != nil {
+	if err := t.continueAlone(ctx, []*databasepb.Member{successor}, false); err != nil {
 		return "", err
 	}
 	t.db.Spec.Placement.Members = []*databasepb.Member{successor}

@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -109,7 +110,7 @@ func (t *target) withoutLost(old *databasepb.Placement) *databasepb.Placement {
 // shrink removes all members but the remaining ones. The record changes last, so that the next job repeats all steps.
 func (t *target) shrink(ctx context.Context, remaining *databasepb.Placement, force bool) error {
 	if len(remaining.GetMembers()) == 1 || (force && !t.hadPrimary && !t.electsPrimary(ctx)) {
-		if err := t.continueAlone(ctx, remaining.GetMembers()[0], force); err != nil {
+		if err := t.continueAlone(ctx, remaining.GetMembers(), force); err != nil {
 			return err
 		}
 	}
@@ -136,13 +137,29 @@ func (t *target) electsPrimary(ctx context.Context) bool {
 	return err == nil
 }
 
-// continueAlone lets the last member accept writes without a replica.
-func (t *target) continueAlone(ctx context.Context, last *databasepb.Member, force bool) error {
-	isConnected := func(s *databasepb.Status) bool { return s.Member(last.GetName()).GetInstanceId() != "" }
+// newestMember returns the member that has the most data among those that are connected, or nil.
+func newestMember(status *databasepb.Status, members []*databasepb.Member) *databasepb.Member {
+	connected := slices.DeleteFunc(slices.Clone(members), func(m *databasepb.Member) bool {
+		return status.Member(m.GetName()).GetInstanceId() == ""
+	})
+	if len(connected) == 0 {
+		return nil
+	}
+	return slices.MinFunc(connected, func(a, b *databasepb.Member) int {
+		first, second := status.Member(a.GetName()), status.Member(b.GetName())
+		return cmp.Or(cmp.Compare(second.GetTimeline(), first.GetTimeline()), cmp.Compare(first.GetLagBytes(), second.GetLagBytes()))
+	})
+}
+
+// continueAlone lets the newest of the remaining members accept writes without a replica.
+func (t *target) continueAlone(ctx context.Context, remaining []*databasepb.Member, force bool) error {
+	isConnected := func(s *databasepb.Status) bool { return newestMember(s, remaining) != nil }
 	status, err := t.awaitBriefly(ctx, "its last member runs", isConnected)
 	if err != nil {
 		return err
 	}
+
+	last := newestMember(status, remaining)
 	t.printf("let %s on %s go on alone", last.GetName(), last.GetHost())
 	argv := database.Command(database.ActionAlone)
 	if force {
