@@ -72,6 +72,7 @@ type Client struct {
 	tuning        tuning
 	rebalanced    chan struct{}
 	dialing       chan struct{}      // holds a token while a goroutine connects
+	allDrainedAt  time.Time          // when only drained nodes last answered; guarded by the token in dialing
 	ctx           context.Context    // ends all goroutines of the client
 	cancel        context.CancelFunc // called by Close
 	everConnected atomic.Bool        // the client has reached a server of this cluster at least once

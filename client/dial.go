@@ -151,14 +151,22 @@ type dialResult struct {
 // errDrained is why a connection to a drained node is not used.
 var errDrained = errors.New("the node is drained or cut off")
 
+// drainedMemory is how long a client that has found only drained nodes takes the first node that answers.
+const drainedMemory = 5 * time.Second
+
 // dialFirst returns the first connection that works. It uses a drained node only
 // if no other node can be reached.
 func (c *Client) dialFirst(ctx context.Context) (*nodeConn, error) {
 	if c.cfg.Discover != nil {
 		c.endpoints.add(c.cfg.Discover())
 	}
-	n, err := c.dialEach(ctx, c.cfg.Stay)
+
+	// Without a leader, all nodes are cut off, and each call that fails leads here again. A handshake with every node for
+	// each of those calls can take so much CPU time from the nodes that they never elect a leader.
+	allWereDrained := time.Since(c.allDrainedAt) < drainedMemory
+	n, err := c.dialEach(ctx, c.cfg.Stay || allWereDrained)
 	if errors.Is(err, errDrained) {
+		c.allDrainedAt = time.Now()
 		return c.dialEach(ctx, true)
 	}
 	return n, err

@@ -58,3 +58,31 @@ func TestAClientLeavesItsNodeWhenThatIsDrained(t *testing.T) {
 		t.Errorf("it calls itself %q", got)
 	}
 }
+
+func TestAClientAsksOneNodeWhileAllAreCutOff(t *testing.T) {
+	ca := testcert.NewCA(t)
+	cert := ca.Issue(t, "server.c1")
+	nodes := []*node{startNode(t, cert), startNode(t, cert), startNode(t, cert)}
+	var addrs []string
+	for _, n := range nodes {
+		n.set(func() { n.drained = true })
+		addrs = append(addrs, n.addr)
+	}
+	c := newClient(t, Config{Addrs: addrs, CA: ca.Pin()})
+	c.tuning.stagger = time.Hour
+	dial := func() (connections int) {
+		conn, err := c.dialFirst(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.cc.Close()
+		for _, n := range nodes {
+			n.set(func() { connections, n.gets = connections+n.gets, 0 })
+		}
+		return connections
+	}
+
+	if first, second := dial(), dial(); first != len(nodes)+1 || second != 1 {
+		t.Errorf("it has made %d and then %d connections, want %d and then 1", first, second, len(nodes)+1)
+	}
+}
