@@ -1525,13 +1525,16 @@ func (x *Service) GetMinReady() *durationpb.Duration {
 
 // HealthCheck is a check of an instance. Exactly one of http, tcp and command is set.
 type HealthCheck struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Http          string                 `protobuf:"bytes,1,opt,name=http,proto3" json:"http,omitempty"`       // path of a GET request; a status from 200 to 399 passes
-	Tcp           bool                   `protobuf:"varint,2,opt,name=tcp,proto3" json:"tcp,omitempty"`        // the port accepts connections
-	Command       []string               `protobuf:"bytes,3,rep,name=command,proto3" json:"command,omitempty"` // runs in the instance; exit code 0 passes
-	Interval      *durationpb.Duration   `protobuf:"bytes,4,opt,name=interval,proto3" json:"interval,omitempty"`
-	Timeout       *durationpb.Duration   `protobuf:"bytes,5,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Host          string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"` // of the request; empty: a name of the app
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Http     string                 `protobuf:"bytes,1,opt,name=http,proto3" json:"http,omitempty"`       // path of a GET request; a status from 200 to 399 passes
+	Tcp      bool                   `protobuf:"varint,2,opt,name=tcp,proto3" json:"tcp,omitempty"`        // the port accepts connections
+	Command  []string               `protobuf:"bytes,3,rep,name=command,proto3" json:"command,omitempty"` // runs in the instance; exit code 0 passes
+	Interval *durationpb.Duration   `protobuf:"bytes,4,opt,name=interval,proto3" json:"interval,omitempty"`
+	Timeout  *durationpb.Duration   `protobuf:"bytes,5,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Host     string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"` // of the request; empty: a name of the app
+	// retries is how many checks in a row must fail, at their interval, to make an instance unready. With 0, a failed check
+	// is repeated once, after a second. Since release 0.8.
+	Retries       uint32 `protobuf:"varint,1380,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1606,6 +1609,13 @@ func (x *HealthCheck) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *HealthCheck) GetRetries() uint32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
 }
 
 type Deployment struct {
@@ -7106,7 +7116,7 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	" \x01(\bB\b\x88\xe1\x18\x02\x90\xe1\x18\x01H\x00R\tstopFirst\x88\x01\x01\x12A\n" +
 	"\tmin_ready\x18\x95\n" +
 	" \x01(\v2\x19.google.protobuf.DurationB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\bminReadyB\r\n" +
-	"\v_stop_first\"\xe0\x01\n" +
+	"\v_stop_first\"\x85\x02\n" +
 	"\vHealthCheck\x12\x19\n" +
 	"\x04http\x18\x01 \x01(\tB\x05\xf8\xe0\x18\x80\x10R\x04http\x12\x10\n" +
 	"\x03tcp\x18\x02 \x01(\bR\x03tcp\x12$\n" +
@@ -7114,7 +7124,9 @@ const file_api_deploymentpb_deployment_proto_rawDesc = "" +
 	"\xf8\xe0\x18\x80 \x80\xe1\x18\x80\x02R\acommand\x125\n" +
 	"\binterval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xe6\x0e\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\x12#\n" +
+	"\aretries\x18\xe4\n" +
+	" \x01(\rB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\aretries\"\xe6\x0e\n" +
 	"\n" +
 	"Deployment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +

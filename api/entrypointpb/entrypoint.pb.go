@@ -1050,6 +1050,7 @@ func (x *Welcome) GetDrains() bool {
 type Restart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Starts        uint32                 `protobuf:"varint,1,opt,name=starts,proto3" json:"starts,omitempty"` // ChildState.starts before the restart
+	Hung          bool                   `protobuf:"varint,2,opt,name=hung,proto3" json:"hung,omitempty"`     // the child answers nobody, and is restarted whatever its configuration is; not before release 0.8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1089,6 +1090,13 @@ func (x *Restart) GetStarts() uint32 {
 		return x.Starts
 	}
 	return 0
+}
+
+func (x *Restart) GetHung() bool {
+	if x != nil {
+		return x.Hung
+	}
+	return false
 }
 
 // Sleep tells the entrypoint to stop its child and stay, or to start the child again.
@@ -1916,9 +1924,10 @@ const file_api_entrypointpb_entrypoint_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12&\n" +
 	"\x0fsend_logs_after\x18\x02 \x01(\x04R\rsendLogsAfter\x12!\n" +
 	"\fserver_addrs\x18\x03 \x03(\tR\vserverAddrs\x12\x16\n" +
-	"\x06drains\x18\x04 \x01(\bR\x06drains\"!\n" +
+	"\x06drains\x18\x04 \x01(\bR\x06drains\"5\n" +
 	"\aRestart\x12\x16\n" +
-	"\x06starts\x18\x01 \x01(\rR\x06starts\"Q\n" +
+	"\x06starts\x18\x01 \x01(\rR\x06starts\x12\x12\n" +
+	"\x04hung\x18\x02 \x01(\bR\x04hung\"Q\n" +
 	"\x05Sleep\x12\x10\n" +
 	"\x03nap\x18\x01 \x01(\x03R\x03nap\x12\x16\n" +
 	"\x06asleep\x18\x02 \x01(\bR\x06asleep\x12\x1e\n" +

@@ -109,6 +109,9 @@ type Rules struct {
 	AsynchronousWebsockets bool `protobuf:"varint,7,opt,name=asynchronous_websockets,json=asynchronousWebsockets,proto3" json:"asynchronous_websockets,omitempty"` // what an app sends after a switch of protocols does not wait
 	// asynchronous_reads exists since release 0.8. Of the answers to safe methods, only temporary redirects wait.
 	AsynchronousReads bool `protobuf:"varint,1250,opt,name=asynchronous_reads,json=asynchronousReads,proto3" json:"asynchronous_reads,omitempty"`
+	// These two exist since release 0.8. Without them, each server adapts the number of requests that the app has at a time.
+	Concurrency          uint32 `protobuf:"varint,1380,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // from a server to an instance
+	UnlimitedConcurrency bool   `protobuf:"varint,1381,opt,name=unlimited_concurrency,json=unlimitedConcurrency,proto3" json:"unlimited_concurrency,omitempty"`
 	// These two exist since node version 7.
 	Login       bool     `protobuf:"varint,8,opt,name=login,proto3" json:"login,omitempty"`                               // visitors must log in to the cluster
 	LoginExcept []string `protobuf:"bytes,9,rep,name=login_except,json=loginExcept,proto3" json:"login_except,omitempty"` // paths that need no login, with all below them
@@ -203,6 +206,20 @@ func (x *Rules) GetAsynchronousWebsockets() bool {
 func (x *Rules) GetAsynchronousReads() bool {
 	if x != nil {
 		return x.AsynchronousReads
+	}
+	return false
+}
+
+func (x *Rules) GetConcurrency() uint32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *Rules) GetUnlimitedConcurrency() bool {
+	if x != nil {
+		return x.UnlimitedConcurrency
 	}
 	return false
 }
@@ -489,7 +506,7 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12.\n" +
 	"\x05rules\x18\x02 \x01(\v2\x18.waypoint.hostname.RulesR\x05rules\x12'\n" +
 	"\x0fsealed_htpasswd\x18\x03 \x01(\fR\x0esealedHtpasswd\x12@\n" +
-	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xed\x03\n" +
+	"\vmaintenance\x18\x04 \x01(\v2\x1e.waypoint.hostname.MaintenanceR\vmaintenance\"\xda\x04\n" +
 	"\x05Rules\x12\"\n" +
 	"\bhtpasswd\x18\x01 \x01(\tB\x06\xf8\xe0\x18\x80\x80\x04R\bhtpasswd\x12\x1b\n" +
 	"\x05allow\x18\x02 \x03(\tB\x05\x80\xe1\x18\xe8\aR\x05allow\x12\x1a\n" +
@@ -499,7 +516,11 @@ const file_api_hostnamepb_site_proto_rawDesc = "" +
 	"\x10maintenance_page\x18\x05 \x01(\tB\x06\xf8\xe0\x18\x80\x80\bR\x0fmaintenancePage\x12+\n" +
 	"\x11synchronous_reads\x18\x06 \x01(\bR\x10synchronousReads\x127\n" +
 	"\x17asynchronous_websockets\x18\a \x01(\bR\x16asynchronousWebsockets\x128\n" +
-	"\x12asynchronous_reads\x18\xe2\t \x01(\bB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\x11asynchronousReads\x12\x14\n" +
+	"\x12asynchronous_reads\x18\xe2\t \x01(\bB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\x11asynchronousReads\x12+\n" +
+	"\vconcurrency\x18\xe4\n" +
+	" \x01(\rB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\vconcurrency\x12>\n" +
+	"\x15unlimited_concurrency\x18\xe5\n" +
+	" \x01(\bB\b\x88\xe1\x18\x02\x90\xe1\x18\x01R\x14unlimitedConcurrency\x12\x14\n" +
 	"\x05login\x18\b \x01(\bR\x05login\x12'\n" +
 	"\flogin_except\x18\t \x03(\tB\x04\x80\xe1\x18dR\vloginExcept\x12\"\n" +
 	"\fcheck_origin\x18\xe8\a \x01(\bR\vcheckOrigin\x12*\n" +

@@ -832,8 +832,9 @@ func (x *NodeKeys) GetError() string {
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Vitals        bool                   `protobuf:"varint,1,opt,name=vitals,proto3" json:"vitals,omitempty"`
-	Use           *UseRequest            `protobuf:"bytes,460,opt,name=use,proto3" json:"use,omitempty"`    // if set, the answer has only unused_for; since version 5
-	Look          *runnerpb.Look         `protobuf:"bytes,1020,opt,name=look,proto3" json:"look,omitempty"` // if set, the answer has only looked; since version 8
+	Use           *UseRequest            `protobuf:"bytes,460,opt,name=use,proto3" json:"use,omitempty"`      // if set, the answer has only unused_for; since version 5
+	Look          *runnerpb.Look         `protobuf:"bytes,1020,opt,name=look,proto3" json:"look,omitempty"`   // if set, the answer has only looked; since version 8
+	Queue         *Queue                 `protobuf:"bytes,1380,opt,name=queue,proto3" json:"queue,omitempty"` // if set, the answer is empty; since version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -889,6 +890,66 @@ func (x *StatusRequest) GetLook() *runnerpb.Look {
 	return nil
 }
 
+func (x *StatusRequest) GetQueue() *Queue {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+// Queue says that the calling node has found a standing queue in an app, and begins to limit its requests.
+type Queue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Port          uint32                 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"` // one of the app's extra ports, or 0
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Queue) Reset() {
+	*x = Queue{}
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Queue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Queue) ProtoMessage() {}
+
+func (x *Queue) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Queue.ProtoReflect.Descriptor instead.
+func (*Queue) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Queue) GetApp() *apppb.Ref {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
+func (x *Queue) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 // UseRequest asks when deployments were last used through the node, once the node has applied an index.
 type UseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -901,7 +962,7 @@ type UseRequest struct {
 
 func (x *UseRequest) Reset() {
 	*x = UseRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +974,7 @@ func (x *UseRequest) String() string {
 func (*UseRequest) ProtoMessage() {}
 
 func (x *UseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[16]
+	mi := &file_api_nodepb_node_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +987,7 @@ func (x *UseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseRequest.ProtoReflect.Descriptor instead.
 func (*UseRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{16}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UseRequest) GetEpoch() string {
@@ -975,7 +1036,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1048,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[17]
+	mi := &file_api_nodepb_node_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1061,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{17}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StatusResponse) GetAppliedIndex() uint64 {
@@ -1119,7 +1180,7 @@ type DNSProviderStatus struct {
 
 func (x *DNSProviderStatus) Reset() {
 	*x = DNSProviderStatus{}
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1192,7 @@ func (x *DNSProviderStatus) String() string {
 func (*DNSProviderStatus) ProtoMessage() {}
 
 func (x *DNSProviderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[18]
+	mi := &file_api_nodepb_node_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1205,7 @@ func (x *DNSProviderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProviderStatus.ProtoReflect.Descriptor instead.
 func (*DNSProviderStatus) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{18}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DNSProviderStatus) GetError() string {
@@ -1171,15 +1232,16 @@ type Vitals struct {
 	SilentMachines []string               `protobuf:"bytes,5,rep,name=silent_machines,json=silentMachines,proto3" json:"silent_machines,omitempty"`                                                 // whose services are not connected to this node; since release 0.4
 	// clock_offset is how far this machine's clock is ahead of the cluster's time, and clocks_ahead is as in ConfirmRequest.
 	// Both are in nanoseconds. Since release 0.6.
-	ClockOffset   int64 `protobuf:"varint,6,opt,name=clock_offset,json=clockOffset,proto3" json:"clock_offset,omitempty"`
-	ClocksAhead   int64 `protobuf:"varint,7,opt,name=clocks_ahead,json=clocksAhead,proto3" json:"clocks_ahead,omitempty"`
+	ClockOffset   int64                      `protobuf:"varint,6,opt,name=clock_offset,json=clockOffset,proto3" json:"clock_offset,omitempty"`
+	ClocksAhead   int64                      `protobuf:"varint,7,opt,name=clocks_ahead,json=clocksAhead,proto3" json:"clocks_ahead,omitempty"`
+	Instances     map[string]*Responsiveness `protobuf:"bytes,8,rep,name=instances,proto3" json:"instances,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by ID: those that have lately had requests; since release 0.8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1253,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[19]
+	mi := &file_api_nodepb_node_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1266,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{19}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Vitals) GetDisks() []*runnerpb.Disk {
@@ -1256,18 +1318,95 @@ func (x *Vitals) GetClocksAhead() int64 {
 	return 0
 }
 
+func (x *Vitals) GetInstances() map[string]*Responsiveness {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+// Responsiveness says whether the running child of an instance answers the visitors of a node. The times are the cluster's.
+type Responsiveness struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ChildStarts   uint32                 `protobuf:"varint,1,opt,name=child_starts,json=childStarts,proto3" json:"child_starts,omitempty"`
+	AnsweredAt    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=answered_at,json=answeredAt,proto3" json:"answered_at,omitempty"`    // unset: it has never answered
+	SilentSince   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"` // when it got the first request after that; unset: it has got none
+	IsAwaited     bool                   `protobuf:"varint,4,opt,name=is_awaited,json=isAwaited,proto3" json:"is_awaited,omitempty"`      // the visitor of that request still waits
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Responsiveness) Reset() {
+	*x = Responsiveness{}
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Responsiveness) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Responsiveness) ProtoMessage() {}
+
+func (x *Responsiveness) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Responsiveness.ProtoReflect.Descriptor instead.
+func (*Responsiveness) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Responsiveness) GetChildStarts() uint32 {
+	if x != nil {
+		return x.ChildStarts
+	}
+	return 0
+}
+
+func (x *Responsiveness) GetAnsweredAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AnsweredAt
+	}
+	return nil
+}
+
+func (x *Responsiveness) GetSilentSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SilentSince
+	}
+	return nil
+}
+
+func (x *Responsiveness) GetIsAwaited() bool {
+	if x != nil {
+		return x.IsAwaited
+	}
+	return false
+}
+
 // SiteRequests says what has become of the requests for an app that a node has taken in the last minutes.
 type SiteRequests struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           *apppb.Ref             `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Steps         []*Outcomes            `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"` // by the requests' arrival, newest first; each step lasts protocol.OutcomeStep
+	Steps         []*Outcomes            `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`       // by the requests' arrival, newest first; each step lasts protocol.OutcomeStep
+	Overload      *Overload              `protobuf:"bytes,3,opt,name=overload,proto3" json:"overload,omitempty"` // unset: none was refused for overload in the last minute; since release 0.8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SiteRequests) Reset() {
 	*x = SiteRequests{}
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1418,7 @@ func (x *SiteRequests) String() string {
 func (*SiteRequests) ProtoMessage() {}
 
 func (x *SiteRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[20]
+	mi := &file_api_nodepb_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1431,7 @@ func (x *SiteRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteRequests.ProtoReflect.Descriptor instead.
 func (*SiteRequests) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{20}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SiteRequests) GetApp() *apppb.Ref {
@@ -1305,6 +1444,75 @@ func (x *SiteRequests) GetApp() *apppb.Ref {
 func (x *SiteRequests) GetSteps() []*Outcomes {
 	if x != nil {
 		return x.Steps
+	}
+	return nil
+}
+
+func (x *SiteRequests) GetOverload() *Overload {
+	if x != nil {
+		return x.Overload
+	}
+	return nil
+}
+
+// Overload describes the requests for an app that gets more than it can serve.
+type Overload struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Refused uint64                 `protobuf:"varint,1,opt,name=refused,proto3" json:"refused,omitempty"`
+	// These two count the same sample of the requests.
+	Paths         map[string]uint32 `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	UserAgents    map[string]uint32 `protobuf:"bytes,3,rep,name=user_agents,json=userAgents,proto3" json:"user_agents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Overload) Reset() {
+	*x = Overload{}
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Overload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Overload) ProtoMessage() {}
+
+func (x *Overload) ProtoReflect() protoreflect.Message {
+	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Overload.ProtoReflect.Descriptor instead.
+func (*Overload) Descriptor() ([]byte, []int) {
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Overload) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *Overload) GetPaths() map[string]uint32 {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Overload) GetUserAgents() map[string]uint32 {
+	if x != nil {
+		return x.UserAgents
 	}
 	return nil
 }
@@ -1322,7 +1530,7 @@ type Outcomes struct {
 
 func (x *Outcomes) Reset() {
 	*x = Outcomes{}
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1542,7 @@ func (x *Outcomes) String() string {
 func (*Outcomes) ProtoMessage() {}
 
 func (x *Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[21]
+	mi := &file_api_nodepb_node_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1555,7 @@ func (x *Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
 func (*Outcomes) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{21}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Outcomes) GetAnswered() uint32 {
@@ -1388,7 +1596,7 @@ type Validity struct {
 
 func (x *Validity) Reset() {
 	*x = Validity{}
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1608,7 @@ func (x *Validity) String() string {
 func (*Validity) ProtoMessage() {}
 
 func (x *Validity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[22]
+	mi := &file_api_nodepb_node_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1621,7 @@ func (x *Validity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validity.ProtoReflect.Descriptor instead.
 func (*Validity) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{22}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Validity) GetNotBefore() *timestamppb.Timestamp {
@@ -1439,7 +1647,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1451,7 +1659,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[23]
+	mi := &file_api_nodepb_node_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1464,7 +1672,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{23}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RenewLeasesRequest) GetRenewals() []*Renewal {
@@ -1484,7 +1692,7 @@ type Renewal struct {
 
 func (x *Renewal) Reset() {
 	*x = Renewal{}
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1704,7 @@ func (x *Renewal) String() string {
 func (*Renewal) ProtoMessage() {}
 
 func (x *Renewal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[24]
+	mi := &file_api_nodepb_node_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1717,7 @@ func (x *Renewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewal.ProtoReflect.Descriptor instead.
 func (*Renewal) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{24}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Renewal) GetFence() *deploymentpb.Fence {
@@ -1535,7 +1743,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1755,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[25]
+	mi := &file_api_nodepb_node_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1768,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{25}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []bool {
@@ -1581,7 +1789,7 @@ type RenewLockRequest struct {
 
 func (x *RenewLockRequest) Reset() {
 	*x = RenewLockRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1801,7 @@ func (x *RenewLockRequest) String() string {
 func (*RenewLockRequest) ProtoMessage() {}
 
 func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[26]
+	mi := &file_api_nodepb_node_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1814,7 @@ func (x *RenewLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockRequest.ProtoReflect.Descriptor instead.
 func (*RenewLockRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{26}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RenewLockRequest) GetNamespace() string {
@@ -1632,7 +1840,7 @@ type RenewLockResponse struct {
 
 func (x *RenewLockResponse) Reset() {
 	*x = RenewLockResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1852,7 @@ func (x *RenewLockResponse) String() string {
 func (*RenewLockResponse) ProtoMessage() {}
 
 func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[27]
+	mi := &file_api_nodepb_node_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1865,7 @@ func (x *RenewLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLockResponse.ProtoReflect.Descriptor instead.
 func (*RenewLockResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{27}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RenewLockResponse) GetTtl() int64 {
@@ -1684,7 +1892,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1904,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[28]
+	mi := &file_api_nodepb_node_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1917,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{28}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogsRequest) GetInstanceId() string {
@@ -1771,7 +1979,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1991,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[29]
+	mi := &file_api_nodepb_node_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +2004,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{29}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogsResponse) GetBatch() *logspb.Batch {
@@ -1826,7 +2034,7 @@ type CountLinesRequest struct {
 
 func (x *CountLinesRequest) Reset() {
 	*x = CountLinesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +2046,7 @@ func (x *CountLinesRequest) String() string {
 func (*CountLinesRequest) ProtoMessage() {}
 
 func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[30]
+	mi := &file_api_nodepb_node_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2059,7 @@ func (x *CountLinesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesRequest.ProtoReflect.Descriptor instead.
 func (*CountLinesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{30}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CountLinesRequest) GetInstanceIds() []string {
@@ -1891,7 +2099,7 @@ type CountLinesResponse struct {
 
 func (x *CountLinesResponse) Reset() {
 	*x = CountLinesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2111,7 @@ func (x *CountLinesResponse) String() string {
 func (*CountLinesResponse) ProtoMessage() {}
 
 func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[31]
+	mi := &file_api_nodepb_node_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2124,7 @@ func (x *CountLinesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLinesResponse.ProtoReflect.Descriptor instead.
 func (*CountLinesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{31}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CountLinesResponse) GetDeployments() []*logspb.Volume {
@@ -1946,7 +2154,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2166,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[32]
+	mi := &file_api_nodepb_node_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2179,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{32}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConnectRequest) GetInstanceId() string {
@@ -2039,7 +2247,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2051,7 +2259,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[33]
+	mi := &file_api_nodepb_node_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2064,7 +2272,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{33}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
 }
 
 // DrainRequest waits until the node's URL service has no requests at an instance, or at
@@ -2085,7 +2293,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2305,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[34]
+	mi := &file_api_nodepb_node_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2318,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{34}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DrainRequest) GetDeploymentId() string {
@@ -2164,7 +2372,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2384,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[35]
+	mi := &file_api_nodepb_node_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2397,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{35}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DrainResponse) GetRequests() uint32 {
@@ -2210,7 +2418,7 @@ type ProbeURLRequest struct {
 
 func (x *ProbeURLRequest) Reset() {
 	*x = ProbeURLRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2430,7 @@ func (x *ProbeURLRequest) String() string {
 func (*ProbeURLRequest) ProtoMessage() {}
 
 func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[36]
+	mi := &file_api_nodepb_node_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2443,7 @@ func (x *ProbeURLRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLRequest.ProtoReflect.Descriptor instead.
 func (*ProbeURLRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{36}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ProbeURLRequest) GetNodeId() string {
@@ -2254,7 +2462,7 @@ type ProbeURLResponse struct {
 
 func (x *ProbeURLResponse) Reset() {
 	*x = ProbeURLResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[37]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2474,7 @@ func (x *ProbeURLResponse) String() string {
 func (*ProbeURLResponse) ProtoMessage() {}
 
 func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[37]
+	mi := &file_api_nodepb_node_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2487,7 @@ func (x *ProbeURLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeURLResponse.ProtoReflect.Descriptor instead.
 func (*ProbeURLResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{37}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProbeURLResponse) GetError() string {
@@ -2306,7 +2514,7 @@ type ConfirmWritesRequest struct {
 
 func (x *ConfirmWritesRequest) Reset() {
 	*x = ConfirmWritesRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2526,7 @@ func (x *ConfirmWritesRequest) String() string {
 func (*ConfirmWritesRequest) ProtoMessage() {}
 
 func (x *ConfirmWritesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[38]
+	mi := &file_api_nodepb_node_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2539,7 @@ func (x *ConfirmWritesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmWritesRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmWritesRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{38}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConfirmWritesRequest) GetMachine() string {
@@ -2392,7 +2600,7 @@ type ConfirmWritesResponse struct {
 
 func (x *ConfirmWritesResponse) Reset() {
 	*x = ConfirmWritesResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2612,7 @@ func (x *ConfirmWritesResponse) String() string {
 func (*ConfirmWritesResponse) ProtoMessage() {}
 
 func (x *ConfirmWritesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[39]
+	mi := &file_api_nodepb_node_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2625,7 @@ func (x *ConfirmWritesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmWritesResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmWritesResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{39}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConfirmWritesResponse) GetPendingTicket() uint64 {
@@ -2437,7 +2645,7 @@ type JobOutputRequest struct {
 
 func (x *JobOutputRequest) Reset() {
 	*x = JobOutputRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2657,7 @@ func (x *JobOutputRequest) String() string {
 func (*JobOutputRequest) ProtoMessage() {}
 
 func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[40]
+	mi := &file_api_nodepb_node_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2670,7 @@ func (x *JobOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputRequest.ProtoReflect.Descriptor instead.
 func (*JobOutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{40}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JobOutputRequest) GetFence() *deploymentpb.Fence {
@@ -2491,7 +2699,7 @@ type JobOutputResponse struct {
 
 func (x *JobOutputResponse) Reset() {
 	*x = JobOutputResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2711,7 @@ func (x *JobOutputResponse) String() string {
 func (*JobOutputResponse) ProtoMessage() {}
 
 func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[41]
+	mi := &file_api_nodepb_node_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2724,7 @@ func (x *JobOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutputResponse.ProtoReflect.Descriptor instead.
 func (*JobOutputResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{41}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JobOutputResponse) GetData() []byte {
@@ -2555,7 +2763,7 @@ type JournalProgressRequest struct {
 
 func (x *JournalProgressRequest) Reset() {
 	*x = JournalProgressRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[42]
+	mi := &file_api_nodepb_node_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2775,7 @@ func (x *JournalProgressRequest) String() string {
 func (*JournalProgressRequest) ProtoMessage() {}
 
 func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[42]
+	mi := &file_api_nodepb_node_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2788,7 @@ func (x *JournalProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressRequest.ProtoReflect.Descriptor instead.
 func (*JournalProgressRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{42}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{45}
 }
 
 type JournalProgressResponse struct {
@@ -2592,7 +2800,7 @@ type JournalProgressResponse struct {
 
 func (x *JournalProgressResponse) Reset() {
 	*x = JournalProgressResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[43]
+	mi := &file_api_nodepb_node_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2812,7 @@ func (x *JournalProgressResponse) String() string {
 func (*JournalProgressResponse) ProtoMessage() {}
 
 func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[43]
+	mi := &file_api_nodepb_node_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2825,7 @@ func (x *JournalProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalProgressResponse.ProtoReflect.Descriptor instead.
 func (*JournalProgressResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{43}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JournalProgressResponse) GetWorkspaces() []*journalpb.Progress {
@@ -2638,7 +2846,7 @@ type JournalActionRequest struct {
 
 func (x *JournalActionRequest) Reset() {
 	*x = JournalActionRequest{}
-	mi := &file_api_nodepb_node_proto_msgTypes[44]
+	mi := &file_api_nodepb_node_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2858,7 @@ func (x *JournalActionRequest) String() string {
 func (*JournalActionRequest) ProtoMessage() {}
 
 func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[44]
+	mi := &file_api_nodepb_node_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2871,7 @@ func (x *JournalActionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionRequest.ProtoReflect.Descriptor instead.
 func (*JournalActionRequest) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{44}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JournalActionRequest) GetInstanceId() string {
@@ -2689,7 +2897,7 @@ type JournalActionResponse struct {
 
 func (x *JournalActionResponse) Reset() {
 	*x = JournalActionResponse{}
-	mi := &file_api_nodepb_node_proto_msgTypes[45]
+	mi := &file_api_nodepb_node_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2909,7 @@ func (x *JournalActionResponse) String() string {
 func (*JournalActionResponse) ProtoMessage() {}
 
 func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_nodepb_node_proto_msgTypes[45]
+	mi := &file_api_nodepb_node_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2922,7 @@ func (x *JournalActionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActionResponse.ProtoReflect.Descriptor instead.
 func (*JournalActionResponse) Descriptor() ([]byte, []int) {
-	return file_api_nodepb_node_proto_rawDescGZIP(), []int{45}
+	return file_api_nodepb_node_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JournalActionResponse) GetOutput() string {
@@ -2782,11 +2990,16 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x03 \x03(\tR\x04keys\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x81\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xae\x01\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06vitals\x18\x01 \x01(\bR\x06vitals\x12,\n" +
 	"\x03use\x18\xcc\x03 \x01(\v2\x19.waypoint.node.UseRequestR\x03use\x12*\n" +
-	"\x04look\x18\xfc\a \x01(\v2\x15.waypoint.runner.LookR\x04look\"g\n" +
+	"\x04look\x18\xfc\a \x01(\v2\x15.waypoint.runner.LookR\x04look\x12+\n" +
+	"\x05queue\x18\xe4\n" +
+	" \x01(\v2\x14.waypoint.node.QueueR\x05queue\"@\n" +
+	"\x05Queue\x12#\n" +
+	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12\x12\n" +
+	"\x04port\x18\x02 \x01(\rR\x04port\"g\n" +
 	"\n" +
 	"UseRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x14\n" +
@@ -2812,7 +3025,7 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x06looked\x18\xfc\a \x01(\v2\x17.waypoint.runner.LookedR\x06looked\"L\n" +
 	"\x11DNSProviderStatus\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12!\n" +
-	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xb0\x03\n" +
+	"\ffailed_names\x18\x02 \x03(\tR\vfailedNames\"\xd1\x04\n" +
 	"\x06Vitals\x12+\n" +
 	"\x05disks\x18\x01 \x03(\v2\x15.waypoint.runner.DiskR\x05disks\x120\n" +
 	"\arunners\x18\x02 \x03(\v2\x16.waypoint.runner.DisksR\arunners\x12K\n" +
@@ -2820,13 +3033,37 @@ const file_api_nodepb_node_proto_rawDesc = "" +
 	"\x05sites\x18\x04 \x03(\v2\x1b.waypoint.node.SiteRequestsR\x05sites\x12'\n" +
 	"\x0fsilent_machines\x18\x05 \x03(\tR\x0esilentMachines\x12!\n" +
 	"\fclock_offset\x18\x06 \x01(\x03R\vclockOffset\x12!\n" +
-	"\fclocks_ahead\x18\a \x01(\x03R\vclocksAhead\x1aX\n" +
+	"\fclocks_ahead\x18\a \x01(\x03R\vclocksAhead\x12B\n" +
+	"\tinstances\x18\b \x03(\v2$.waypoint.node.Vitals.InstancesEntryR\tinstances\x1aX\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\"b\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.waypoint.node.ValidityR\x05value:\x028\x01\x1a[\n" +
+	"\x0eInstancesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.waypoint.node.ResponsivenessR\x05value:\x028\x01\"\xce\x01\n" +
+	"\x0eResponsiveness\x12!\n" +
+	"\fchild_starts\x18\x01 \x01(\rR\vchildStarts\x12;\n" +
+	"\vanswered_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"answeredAt\x12=\n" +
+	"\fsilent_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vsilentSince\x12\x1d\n" +
+	"\n" +
+	"is_awaited\x18\x04 \x01(\bR\tisAwaited\"\x97\x01\n" +
 	"\fSiteRequests\x12#\n" +
 	"\x03app\x18\x01 \x01(\v2\x11.waypoint.app.RefR\x03app\x12-\n" +
-	"\x05steps\x18\x02 \x03(\v2\x17.waypoint.node.OutcomesR\x05steps\"v\n" +
+	"\x05steps\x18\x02 \x03(\v2\x17.waypoint.node.OutcomesR\x05steps\x123\n" +
+	"\boverload\x18\x03 \x01(\v2\x17.waypoint.node.OverloadR\boverload\"\xa1\x02\n" +
+	"\bOverload\x12\x18\n" +
+	"\arefused\x18\x01 \x01(\x04R\arefused\x128\n" +
+	"\x05paths\x18\x02 \x03(\v2\".waypoint.node.Overload.PathsEntryR\x05paths\x12H\n" +
+	"\vuser_agents\x18\x03 \x03(\v2'.waypoint.node.Overload.UserAgentsEntryR\n" +
+	"userAgents\x1a8\n" +
+	"\n" +
+	"PathsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a=\n" +
+	"\x0fUserAgentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"v\n" +
 	"\bOutcomes\x12\x1a\n" +
 	"\banswered\x18\x01 \x01(\rR\banswered\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\rR\x06failed\x12\x1c\n" +
@@ -2983,7 +3220,7 @@ func file_api_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_api_nodepb_node_proto_rawDescData
 }
 
-var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_api_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_api_nodepb_node_proto_goTypes = []any{
 	(*ApplyRequest)(nil),                  // 0: waypoint.node.ApplyRequest
 	(*ApplyResponse)(nil),                 // 1: waypoint.node.ApplyResponse
@@ -3001,141 +3238,156 @@ var file_api_nodepb_node_proto_goTypes = []any{
 	(*RootKeysResponse)(nil),              // 13: waypoint.node.RootKeysResponse
 	(*NodeKeys)(nil),                      // 14: waypoint.node.NodeKeys
 	(*StatusRequest)(nil),                 // 15: waypoint.node.StatusRequest
-	(*UseRequest)(nil),                    // 16: waypoint.node.UseRequest
-	(*StatusResponse)(nil),                // 17: waypoint.node.StatusResponse
-	(*DNSProviderStatus)(nil),             // 18: waypoint.node.DNSProviderStatus
-	(*Vitals)(nil),                        // 19: waypoint.node.Vitals
-	(*SiteRequests)(nil),                  // 20: waypoint.node.SiteRequests
-	(*Outcomes)(nil),                      // 21: waypoint.node.Outcomes
-	(*Validity)(nil),                      // 22: waypoint.node.Validity
-	(*RenewLeasesRequest)(nil),            // 23: waypoint.node.RenewLeasesRequest
-	(*Renewal)(nil),                       // 24: waypoint.node.Renewal
-	(*RenewLeasesResponse)(nil),           // 25: waypoint.node.RenewLeasesResponse
-	(*RenewLockRequest)(nil),              // 26: waypoint.node.RenewLockRequest
-	(*RenewLockResponse)(nil),             // 27: waypoint.node.RenewLockResponse
-	(*LogsRequest)(nil),                   // 28: waypoint.node.LogsRequest
-	(*LogsResponse)(nil),                  // 29: waypoint.node.LogsResponse
-	(*CountLinesRequest)(nil),             // 30: waypoint.node.CountLinesRequest
-	(*CountLinesResponse)(nil),            // 31: waypoint.node.CountLinesResponse
-	(*ConnectRequest)(nil),                // 32: waypoint.node.ConnectRequest
-	(*ConnectResponse)(nil),               // 33: waypoint.node.ConnectResponse
-	(*DrainRequest)(nil),                  // 34: waypoint.node.DrainRequest
-	(*DrainResponse)(nil),                 // 35: waypoint.node.DrainResponse
-	(*ProbeURLRequest)(nil),               // 36: waypoint.node.ProbeURLRequest
-	(*ProbeURLResponse)(nil),              // 37: waypoint.node.ProbeURLResponse
-	(*ConfirmWritesRequest)(nil),          // 38: waypoint.node.ConfirmWritesRequest
-	(*ConfirmWritesResponse)(nil),         // 39: waypoint.node.ConfirmWritesResponse
-	(*JobOutputRequest)(nil),              // 40: waypoint.node.JobOutputRequest
-	(*JobOutputResponse)(nil),             // 41: waypoint.node.JobOutputResponse
-	(*JournalProgressRequest)(nil),        // 42: waypoint.node.JournalProgressRequest
-	(*JournalProgressResponse)(nil),       // 43: waypoint.node.JournalProgressResponse
-	(*JournalActionRequest)(nil),          // 44: waypoint.node.JournalActionRequest
-	(*JournalActionResponse)(nil),         // 45: waypoint.node.JournalActionResponse
-	nil,                                   // 46: waypoint.node.HealthResponse.ServersEntry
-	nil,                                   // 47: waypoint.node.Vitals.CertificatesEntry
-	(*commandpb.Command)(nil),             // 48: waypoint.command.Command
-	(*commandpb.Result)(nil),              // 49: waypoint.command.Result
-	(*runnerpb.Look)(nil),                 // 50: waypoint.runner.Look
-	(*clusterpb.UserStream)(nil),          // 51: waypoint.cluster.UserStream
-	(*timestamppb.Timestamp)(nil),         // 52: google.protobuf.Timestamp
-	(*clusterpb.CommandLine)(nil),         // 53: waypoint.cluster.CommandLine
-	(*clusterpb.ArchiveStatus)(nil),       // 54: waypoint.cluster.ArchiveStatus
-	(*clusterpb.NodeAuthority)(nil),       // 55: waypoint.cluster.NodeAuthority
-	(*clusterpb.LogStatus)(nil),           // 56: waypoint.cluster.LogStatus
-	(*runnerpb.Looked)(nil),               // 57: waypoint.runner.Looked
-	(*runnerpb.Disk)(nil),                 // 58: waypoint.runner.Disk
-	(*runnerpb.Disks)(nil),                // 59: waypoint.runner.Disks
-	(*apppb.Ref)(nil),                     // 60: waypoint.app.Ref
-	(*deploymentpb.Fence)(nil),            // 61: waypoint.deployment.Fence
-	(*logspb.Batch)(nil),                  // 62: waypoint.logs.Batch
-	(*logspb.Volume)(nil),                 // 63: waypoint.logs.Volume
-	(*journalpb.Progress)(nil),            // 64: waypoint.journal.Progress
-	(*clusterpb.Health)(nil),              // 65: waypoint.cluster.Health
-	(*clusterpb.AcceptClockRequest)(nil),  // 66: waypoint.cluster.AcceptClockRequest
-	(*execpb.Input)(nil),                  // 67: waypoint.exec.Input
-	(*clusterpb.AcceptClockResponse)(nil), // 68: waypoint.cluster.AcceptClockResponse
-	(*execpb.Output)(nil),                 // 69: waypoint.exec.Output
+	(*Queue)(nil),                         // 16: waypoint.node.Queue
+	(*UseRequest)(nil),                    // 17: waypoint.node.UseRequest
+	(*StatusResponse)(nil),                // 18: waypoint.node.StatusResponse
+	(*DNSProviderStatus)(nil),             // 19: waypoint.node.DNSProviderStatus
+	(*Vitals)(nil),                        // 20: waypoint.node.Vitals
+	(*Responsiveness)(nil),                // 21: waypoint.node.Responsiveness
+	(*SiteRequests)(nil),                  // 22: waypoint.node.SiteRequests
+	(*Overload)(nil),                      // 23: waypoint.node.Overload
+	(*Outcomes)(nil),                      // 24: waypoint.node.Outcomes
+	(*Validity)(nil),                      // 25: waypoint.node.Validity
+	(*RenewLeasesRequest)(nil),            // 26: waypoint.node.RenewLeasesRequest
+	(*Renewal)(nil),                       // 27: waypoint.node.Renewal
+	(*RenewLeasesResponse)(nil),           // 28: waypoint.node.RenewLeasesResponse
+	(*RenewLockRequest)(nil),              // 29: waypoint.node.RenewLockRequest
+	(*RenewLockResponse)(nil),             // 30: waypoint.node.RenewLockResponse
+	(*LogsRequest)(nil),                   // 31: waypoint.node.LogsRequest
+	(*LogsResponse)(nil),                  // 32: waypoint.node.LogsResponse
+	(*CountLinesRequest)(nil),             // 33: waypoint.node.CountLinesRequest
+	(*CountLinesResponse)(nil),            // 34: waypoint.node.CountLinesResponse
+	(*ConnectRequest)(nil),                // 35: waypoint.node.ConnectRequest
+	(*ConnectResponse)(nil),               // 36: waypoint.node.ConnectResponse
+	(*DrainRequest)(nil),                  // 37: waypoint.node.DrainRequest
+	(*DrainResponse)(nil),                 // 38: waypoint.node.DrainResponse
+	(*ProbeURLRequest)(nil),               // 39: waypoint.node.ProbeURLRequest
+	(*ProbeURLResponse)(nil),              // 40: waypoint.node.ProbeURLResponse
+	(*ConfirmWritesRequest)(nil),          // 41: waypoint.node.ConfirmWritesRequest
+	(*ConfirmWritesResponse)(nil),         // 42: waypoint.node.ConfirmWritesResponse
+	(*JobOutputRequest)(nil),              // 43: waypoint.node.JobOutputRequest
+	(*JobOutputResponse)(nil),             // 44: waypoint.node.JobOutputResponse
+	(*JournalProgressRequest)(nil),        // 45: waypoint.node.JournalProgressRequest
+	(*JournalProgressResponse)(nil),       // 46: waypoint.node.JournalProgressResponse
+	(*JournalActionRequest)(nil),          // 47: waypoint.node.JournalActionRequest
+	(*JournalActionResponse)(nil),         // 48: waypoint.node.JournalActionResponse
+	nil,                                   // 49: waypoint.node.HealthResponse.ServersEntry
+	nil,                                   // 50: waypoint.node.Vitals.CertificatesEntry
+	nil,                                   // 51: waypoint.node.Vitals.InstancesEntry
+	nil,                                   // 52: waypoint.node.Overload.PathsEntry
+	nil,                                   // 53: waypoint.node.Overload.UserAgentsEntry
+	(*commandpb.Command)(nil),             // 54: waypoint.command.Command
+	(*commandpb.Result)(nil),              // 55: waypoint.command.Result
+	(*runnerpb.Look)(nil),                 // 56: waypoint.runner.Look
+	(*apppb.Ref)(nil),                     // 57: waypoint.app.Ref
+	(*clusterpb.UserStream)(nil),          // 58: waypoint.cluster.UserStream
+	(*timestamppb.Timestamp)(nil),         // 59: google.protobuf.Timestamp
+	(*clusterpb.CommandLine)(nil),         // 60: waypoint.cluster.CommandLine
+	(*clusterpb.ArchiveStatus)(nil),       // 61: waypoint.cluster.ArchiveStatus
+	(*clusterpb.NodeAuthority)(nil),       // 62: waypoint.cluster.NodeAuthority
+	(*clusterpb.LogStatus)(nil),           // 63: waypoint.cluster.LogStatus
+	(*runnerpb.Looked)(nil),               // 64: waypoint.runner.Looked
+	(*runnerpb.Disk)(nil),                 // 65: waypoint.runner.Disk
+	(*runnerpb.Disks)(nil),                // 66: waypoint.runner.Disks
+	(*deploymentpb.Fence)(nil),            // 67: waypoint.deployment.Fence
+	(*logspb.Batch)(nil),                  // 68: waypoint.logs.Batch
+	(*logspb.Volume)(nil),                 // 69: waypoint.logs.Volume
+	(*journalpb.Progress)(nil),            // 70: waypoint.journal.Progress
+	(*clusterpb.Health)(nil),              // 71: waypoint.cluster.Health
+	(*clusterpb.AcceptClockRequest)(nil),  // 72: waypoint.cluster.AcceptClockRequest
+	(*execpb.Input)(nil),                  // 73: waypoint.exec.Input
+	(*clusterpb.AcceptClockResponse)(nil), // 74: waypoint.cluster.AcceptClockResponse
+	(*execpb.Output)(nil),                 // 75: waypoint.exec.Output
 }
 var file_api_nodepb_node_proto_depIdxs = []int32{
-	48, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
-	49, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
-	46, // 2: waypoint.node.HealthResponse.servers:type_name -> waypoint.node.HealthResponse.ServersEntry
+	54, // 0: waypoint.node.ApplyRequest.commands:type_name -> waypoint.command.Command
+	55, // 1: waypoint.node.ApplyResponse.results:type_name -> waypoint.command.Result
+	49, // 2: waypoint.node.HealthResponse.servers:type_name -> waypoint.node.HealthResponse.ServersEntry
 	14, // 3: waypoint.node.RootKeysResponse.nodes:type_name -> waypoint.node.NodeKeys
-	16, // 4: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
-	50, // 5: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
-	51, // 6: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
-	52, // 7: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
-	53, // 8: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
-	54, // 9: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
-	55, // 10: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
-	56, // 11: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
-	19, // 12: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
-	18, // 13: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
-	57, // 14: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
-	58, // 15: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
-	59, // 16: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
-	47, // 17: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
-	20, // 18: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
-	60, // 19: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
-	21, // 20: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
-	52, // 21: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
-	52, // 22: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
-	24, // 23: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
-	61, // 24: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
-	62, // 25: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
-	63, // 26: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
-	60, // 27: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
-	61, // 28: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
-	64, // 29: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
-	65, // 30: waypoint.node.HealthResponse.ServersEntry.value:type_name -> waypoint.cluster.Health
-	22, // 31: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
-	0,  // 32: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
-	2,  // 33: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
-	4,  // 34: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
-	6,  // 35: waypoint.node.NodeService.Health:input_type -> waypoint.node.HealthRequest
-	8,  // 36: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
-	10, // 37: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
-	66, // 38: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
-	12, // 39: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
-	15, // 40: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
-	23, // 41: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
-	26, // 42: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
-	28, // 43: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
-	30, // 44: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
-	67, // 45: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
-	32, // 46: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
-	34, // 47: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
-	36, // 48: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
-	38, // 49: waypoint.node.NodeService.ConfirmWrites:input_type -> waypoint.node.ConfirmWritesRequest
-	42, // 50: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
-	44, // 51: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
-	40, // 52: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
-	1,  // 53: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
-	3,  // 54: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
-	5,  // 55: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
-	7,  // 56: waypoint.node.NodeService.Health:output_type -> waypoint.node.HealthResponse
-	9,  // 57: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
-	11, // 58: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
-	68, // 59: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
-	13, // 60: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
-	17, // 61: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
-	25, // 62: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
-	27, // 63: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
-	29, // 64: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
-	31, // 65: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
-	69, // 66: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
-	33, // 67: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
-	35, // 68: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
-	37, // 69: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
-	39, // 70: waypoint.node.NodeService.ConfirmWrites:output_type -> waypoint.node.ConfirmWritesResponse
-	43, // 71: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
-	45, // 72: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
-	41, // 73: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
-	53, // [53:74] is the sub-list for method output_type
-	32, // [32:53] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	17, // 4: waypoint.node.StatusRequest.use:type_name -> waypoint.node.UseRequest
+	56, // 5: waypoint.node.StatusRequest.look:type_name -> waypoint.runner.Look
+	16, // 6: waypoint.node.StatusRequest.queue:type_name -> waypoint.node.Queue
+	57, // 7: waypoint.node.Queue.app:type_name -> waypoint.app.Ref
+	58, // 8: waypoint.node.StatusResponse.streams:type_name -> waypoint.cluster.UserStream
+	59, // 9: waypoint.node.StatusResponse.callers_since:type_name -> google.protobuf.Timestamp
+	60, // 10: waypoint.node.StatusResponse.callers:type_name -> waypoint.cluster.CommandLine
+	61, // 11: waypoint.node.StatusResponse.archives:type_name -> waypoint.cluster.ArchiveStatus
+	62, // 12: waypoint.node.StatusResponse.authority:type_name -> waypoint.cluster.NodeAuthority
+	63, // 13: waypoint.node.StatusResponse.logs:type_name -> waypoint.cluster.LogStatus
+	20, // 14: waypoint.node.StatusResponse.vitals:type_name -> waypoint.node.Vitals
+	19, // 15: waypoint.node.StatusResponse.dns_provider:type_name -> waypoint.node.DNSProviderStatus
+	64, // 16: waypoint.node.StatusResponse.looked:type_name -> waypoint.runner.Looked
+	65, // 17: waypoint.node.Vitals.disks:type_name -> waypoint.runner.Disk
+	66, // 18: waypoint.node.Vitals.runners:type_name -> waypoint.runner.Disks
+	50, // 19: waypoint.node.Vitals.certificates:type_name -> waypoint.node.Vitals.CertificatesEntry
+	22, // 20: waypoint.node.Vitals.sites:type_name -> waypoint.node.SiteRequests
+	51, // 21: waypoint.node.Vitals.instances:type_name -> waypoint.node.Vitals.InstancesEntry
+	59, // 22: waypoint.node.Responsiveness.answered_at:type_name -> google.protobuf.Timestamp
+	59, // 23: waypoint.node.Responsiveness.silent_since:type_name -> google.protobuf.Timestamp
+	57, // 24: waypoint.node.SiteRequests.app:type_name -> waypoint.app.Ref
+	24, // 25: waypoint.node.SiteRequests.steps:type_name -> waypoint.node.Outcomes
+	23, // 26: waypoint.node.SiteRequests.overload:type_name -> waypoint.node.Overload
+	52, // 27: waypoint.node.Overload.paths:type_name -> waypoint.node.Overload.PathsEntry
+	53, // 28: waypoint.node.Overload.user_agents:type_name -> waypoint.node.Overload.UserAgentsEntry
+	59, // 29: waypoint.node.Validity.not_before:type_name -> google.protobuf.Timestamp
+	59, // 30: waypoint.node.Validity.not_after:type_name -> google.protobuf.Timestamp
+	27, // 31: waypoint.node.RenewLeasesRequest.renewals:type_name -> waypoint.node.Renewal
+	67, // 32: waypoint.node.Renewal.fence:type_name -> waypoint.deployment.Fence
+	68, // 33: waypoint.node.LogsResponse.batch:type_name -> waypoint.logs.Batch
+	69, // 34: waypoint.node.CountLinesResponse.deployments:type_name -> waypoint.logs.Volume
+	57, // 35: waypoint.node.DrainRequest.held:type_name -> waypoint.app.Ref
+	67, // 36: waypoint.node.JobOutputRequest.fence:type_name -> waypoint.deployment.Fence
+	70, // 37: waypoint.node.JournalProgressResponse.workspaces:type_name -> waypoint.journal.Progress
+	71, // 38: waypoint.node.HealthResponse.ServersEntry.value:type_name -> waypoint.cluster.Health
+	25, // 39: waypoint.node.Vitals.CertificatesEntry.value:type_name -> waypoint.node.Validity
+	21, // 40: waypoint.node.Vitals.InstancesEntry.value:type_name -> waypoint.node.Responsiveness
+	0,  // 41: waypoint.node.NodeService.Apply:input_type -> waypoint.node.ApplyRequest
+	2,  // 42: waypoint.node.NodeService.ReadIndex:input_type -> waypoint.node.ReadIndexRequest
+	4,  // 43: waypoint.node.NodeService.Confirm:input_type -> waypoint.node.ConfirmRequest
+	6,  // 44: waypoint.node.NodeService.Health:input_type -> waypoint.node.HealthRequest
+	8,  // 45: waypoint.node.NodeService.RemoveNode:input_type -> waypoint.node.RemoveNodeRequest
+	10, // 46: waypoint.node.NodeService.TransferLeader:input_type -> waypoint.node.TransferLeaderRequest
+	72, // 47: waypoint.node.NodeService.AcceptClock:input_type -> waypoint.cluster.AcceptClockRequest
+	12, // 48: waypoint.node.NodeService.RootKeys:input_type -> waypoint.node.RootKeysRequest
+	15, // 49: waypoint.node.NodeService.Status:input_type -> waypoint.node.StatusRequest
+	26, // 50: waypoint.node.NodeService.RenewLeases:input_type -> waypoint.node.RenewLeasesRequest
+	29, // 51: waypoint.node.NodeService.RenewLock:input_type -> waypoint.node.RenewLockRequest
+	31, // 52: waypoint.node.NodeService.Logs:input_type -> waypoint.node.LogsRequest
+	33, // 53: waypoint.node.NodeService.CountLines:input_type -> waypoint.node.CountLinesRequest
+	73, // 54: waypoint.node.NodeService.Exec:input_type -> waypoint.exec.Input
+	35, // 55: waypoint.node.NodeService.Connect:input_type -> waypoint.node.ConnectRequest
+	37, // 56: waypoint.node.NodeService.Drain:input_type -> waypoint.node.DrainRequest
+	39, // 57: waypoint.node.NodeService.ProbeURL:input_type -> waypoint.node.ProbeURLRequest
+	41, // 58: waypoint.node.NodeService.ConfirmWrites:input_type -> waypoint.node.ConfirmWritesRequest
+	45, // 59: waypoint.node.NodeService.JournalProgress:input_type -> waypoint.node.JournalProgressRequest
+	47, // 60: waypoint.node.NodeService.JournalAction:input_type -> waypoint.node.JournalActionRequest
+	43, // 61: waypoint.node.NodeService.JobOutput:input_type -> waypoint.node.JobOutputRequest
+	1,  // 62: waypoint.node.NodeService.Apply:output_type -> waypoint.node.ApplyResponse
+	3,  // 63: waypoint.node.NodeService.ReadIndex:output_type -> waypoint.node.ReadIndexResponse
+	5,  // 64: waypoint.node.NodeService.Confirm:output_type -> waypoint.node.ConfirmResponse
+	7,  // 65: waypoint.node.NodeService.Health:output_type -> waypoint.node.HealthResponse
+	9,  // 66: waypoint.node.NodeService.RemoveNode:output_type -> waypoint.node.RemoveNodeResponse
+	11, // 67: waypoint.node.NodeService.TransferLeader:output_type -> waypoint.node.TransferLeaderResponse
+	74, // 68: waypoint.node.NodeService.AcceptClock:output_type -> waypoint.cluster.AcceptClockResponse
+	13, // 69: waypoint.node.NodeService.RootKeys:output_type -> waypoint.node.RootKeysResponse
+	18, // 70: waypoint.node.NodeService.Status:output_type -> waypoint.node.StatusResponse
+	28, // 71: waypoint.node.NodeService.RenewLeases:output_type -> waypoint.node.RenewLeasesResponse
+	30, // 72: waypoint.node.NodeService.RenewLock:output_type -> waypoint.node.RenewLockResponse
+	32, // 73: waypoint.node.NodeService.Logs:output_type -> waypoint.node.LogsResponse
+	34, // 74: waypoint.node.NodeService.CountLines:output_type -> waypoint.node.CountLinesResponse
+	75, // 75: waypoint.node.NodeService.Exec:output_type -> waypoint.exec.Output
+	36, // 76: waypoint.node.NodeService.Connect:output_type -> waypoint.node.ConnectResponse
+	38, // 77: waypoint.node.NodeService.Drain:output_type -> waypoint.node.DrainResponse
+	40, // 78: waypoint.node.NodeService.ProbeURL:output_type -> waypoint.node.ProbeURLResponse
+	42, // 79: waypoint.node.NodeService.ConfirmWrites:output_type -> waypoint.node.ConfirmWritesResponse
+	46, // 80: waypoint.node.NodeService.JournalProgress:output_type -> waypoint.node.JournalProgressResponse
+	48, // 81: waypoint.node.NodeService.JournalAction:output_type -> waypoint.node.JournalActionResponse
+	44, // 82: waypoint.node.NodeService.JobOutput:output_type -> waypoint.node.JobOutputResponse
+	62, // [62:83] is the sub-list for method output_type
+	41, // [41:62] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_api_nodepb_node_proto_init() }
@@ -3150,7 +3402,7 @@ func file_api_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_nodepb_node_proto_rawDesc), len(file_api_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
