@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"waypoint/agent/edge/zone"
+	"waypoint/api/nodepb"
 	"waypoint/errs"
 )
 
@@ -25,6 +26,8 @@ type urlPorts struct {
 	nodePort
 	redirect nodePort   // redirects to URLs with TLS
 	dns      *zone.Port // nil if the node answers no DNS queries
+
+	queues chan *nodepb.Queue // see edge.Config.Queues
 }
 
 // openPorts opens the node's ports. It opens the configured ports before the default ones, so that no

@@ -11,6 +11,7 @@ import (
 
 	"waypoint/agent/edge"
 	"waypoint/api/deploymentpb"
+	"waypoint/api/nodepb"
 	"waypoint/fsm/state"
 	"waypoint/internal/link"
 	"waypoint/internal/task"
@@ -65,6 +66,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		return nil, err
 	}
 	a.links = link.NewPool(a.cluster.Identity.Certificate)
+	a.urls.queues = make(chan *nodepb.Queue, maxUntoldQueues)
 	return edge.New(edge.Config{
 		Store:     store,
 		Open:      a.cluster.Secrets.Keyring.Open,
@@ -88,6 +90,7 @@ func (a *Agent) newEdge(store *state.Store) (*edge.Edge, error) {
 		UI:       a.http.uiForEdge(),
 		Webhooks: a.webhooks(store),
 		Collect:  a.appLogs.Add,
+		Queues:   a.urls.queues,
 		CaughtUp: a.cluster.Consensus.Clock.WhenSynced(),
 		IsCutOff: a.cluster.Membership.Health.IsCutOff,
 	}), nil
@@ -104,6 +107,7 @@ func (a *Agent) serveURLs(ctx context.Context) error {
 	var ports []func(context.Context) error
 	if l := a.urls.listener; l != nil {
 		ports = append(ports, func(context.Context) error { return a.edge.Run(ctx, l) })
+		ports = append(ports, a.tellOfQueues)
 		sampler := &edge.Sampler{Edge: a.edge, History: &a.instances.Usage.Traffic}
 		ports = append(ports, sampler.Run)
 	}

@@ -39,6 +39,7 @@ type appConn struct {
 	written  int64 // bytes
 	writeErr error // the result of the last Write
 
+	askedAt   time.Time     // when the newest request was sent
 	idleSince time.Time     // when the connection was last given to the pool; zero for a new connection
 	watched   chan struct{} // closed when pool.watch has ended; nil if pool.watch has not begun
 }

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -39,6 +40,7 @@ type backend struct {
 	conns        pool
 	open         connSet
 	responseTime responseTime
+	silence      silence
 
 	requests  atomic.Int64  // the number of requests in flight
 	streams   atomic.Int64  // how many of those may never end by themselves
@@ -111,6 +113,7 @@ func (b *backend) update(row *deploymentpb.Instance) {
 	if old == nil || old.GetChildStarts() != row.GetChildStarts() {
 		// The end of the previous process has closed connections too, which says nothing about the app's timeout.
 		b.conns.keepAlive.Store(int64(firstKeepAlive))
+		b.silence.forget()
 	}
 	sameAttachment := old.GetNodeId() == row.GetNodeId() && old.GetGeneration() == row.GetGeneration()
 	if old == nil || sameAttachment {
@@ -171,21 +174,24 @@ func (r *route) choose(now time.Time, avoid *backend) *backend {
 	return first
 }
 
-// usable returns the first backend that has not failed, searching from the index start. If all have failed, it returns
-// the first backend that may be tried again, or nil.
-func (r *route) usable(start int, now time.Time) (retry *backend) {
+// usable returns the first backend that has not failed and answers, searching from the index start. Without one, it
+// returns the first that is only silent, or else the first that may be tried again, or nil.
+func (r *route) usable(start int, now time.Time) *backend {
+	var silent, retry *backend
 	n := len(r.backends)
 	for i := range n {
 		b := r.backends[(start+i)%n]
 		retryAt := b.retryTime()
-		if retryAt.IsZero() {
+		switch {
+		case retryAt.IsZero() && !b.isSilent(now):
 			return b
-		}
-		if retry == nil && !now.Before(retryAt) {
-			retry = b
+		case retryAt.IsZero():
+			silent = cmp.Or(silent, b)
+		case !now.Before(retryAt):
+			retry = cmp.Or(retry, b)
 		}
 	}
-	return retry
+	return cmp.Or(silent, retry)
 }
 
 // dueForRetry returns a backend that has failed and may be tried again, or nil if there is none.

@@ -17,7 +17,8 @@ const (
 type buffers struct {
 	small, large sync.Pool
 	largeInUse   atomic.Int32
-	batches      sync.Pool // for batchers
+	batches      sync.Pool    // for batchers
+	spooled      atomic.Int64 // the bytes that count toward maxSpooled
 }
 
 // get returns a buffer for a body of this length. A negative length means that the length is unknown.

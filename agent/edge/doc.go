@@ -11,6 +11,9 @@
 // an atomic update, requests wait for a limited time instead of failing. A request that an app may have received is
 // repeated only if it is idempotent. A read is also repeated if a takeover may have lost what it has written.
 //
+// An app that has a standing queue gets only as many requests as it can serve: see package overload. The bodies of slow
+// clients wait in the edge's memory, and not in the app's workers.
+//
 // Any message on a WebSocket may confirm a write. So sockets survive a planned move of a volume, but end at the app's
 // next message after a takeover, a restore or a crash of the writer, which may have lost that write.
 //

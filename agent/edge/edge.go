@@ -73,6 +73,9 @@ type Config struct {
 	WebURL func() string
 	// Activity may be nil if no app sleeps.
 	Activity Activity
+	// Queues gets the apps in which this edge finds a standing queue, for Edge.JoinLimit of the other nodes. If it is full
+	// or nil, they find the queue a little later by themselves.
+	Queues chan<- *nodepb.Queue
 	// Collect is accesslog.Log.Collect.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
 

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"waypoint/agent/edge/overload"
 	"waypoint/errs"
 )
 
@@ -36,15 +37,24 @@ type exchange struct {
 	deadline time.Time // when the request stops waiting for a ready instance
 	length   int64     // the length of the answer's body, which decides the size of its buffer
 
-	visitor     *visitor    // nil unless a login has admitted the request
-	exception   string      // the entry of route.except that has admitted the request, or ""
-	isPreflight bool        // the request has passed a login only because it is a preflight
-	renewal     http.Header // that the response gets in addition, to renew the visitor's cookies
+	passage
+
+	in      *http.Request   // as the client has sent it
+	place   *overload.Place // nil if no limiter counts the request
+	charged int64           // the bytes of the request's body that count toward maxSpooled
 
 	noted   *storage    // from before the app's first write that may be unconfirmed
 	notedAt time.Time   // a time before that write
 	waiting waiting     // how the app's answer waits for copies
 	socket  *heldSocket // set after a switch of protocols, if what the app sends waits for copies
+}
+
+// passage says how a request has passed the login of its route.
+type passage struct {
+	visitor     *visitor    // nil unless a login has admitted the request
+	exception   string      // the entry of route.except that has admitted the request, or ""
+	isPreflight bool        // the request has passed a login only because it is a preflight
+	renewal     http.Header // that the response gets in addition, to renew the visitor's cookies
 }
 
 // sending is the state of the last attempt to send a request.
@@ -55,11 +65,28 @@ type sending struct {
 	mayRepeat bool
 }
 
-// RoundTrip sends a request to a ready instance and returns its answer. It tries again if
-// nothing was sent or the request is idempotent.
+// RoundTrip returns the app's answer to a request. The app gets the request when it has arrived, and has its turn.
 func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
+	began := time.Now()
+	body, isWhole, err := x.receive(out)
+	if err != nil {
+		return nil, err
+	}
+	x.deadline = x.deadline.Add(time.Since(began)) // An upload does not use up the wait for an instance.
+
+	if isWhole {
+		if err := x.awaitTurn(out); err != nil {
+			return nil, err
+		}
+		defer x.place.Leave()
+	}
+	return x.deliver(out, newReplay(body))
+}
+
+// deliver sends a request to a ready instance and returns its answer. It tries again if
+// nothing was sent or the request is idempotent.
+func (x *exchange) deliver(out *http.Request, body *replay) (*http.Response, error) {
 	ctx := out.Context()
-	body := newReplay(out.Body)
 	sends := 0 // attempts that count toward maxSends
 	stale := 0 // attempts on idle connections that had ended
 	isReadAgain := false
@@ -72,6 +99,8 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 			x.length = response.ContentLength
 			if beginsStream(out, response) {
 				x.countAsStream()
+			} else {
+				x.edge.buffers.spool(response)
 			}
 			sends++
 			x.sending.mayRepeat = sends < maxSends && idempotent(out) && body.complete()
@@ -121,10 +150,29 @@ func (x *exchange) send(out *http.Request, kept *replay) (_ *http.Response, err 
 	begun := time.Now()
 	x.backend.responseTime.begin(begun)
 	defer func() { x.backend.responseTime.end(begun, time.Now()) }()
-	if isGRPC(out) {
-		return x.sendHTTP2(out, body, kept.reader)
+	if expectsPromptAnswer(x.in) && x.backend.silence.ask(begun) {
+		defer x.backend.silence.stopAwaiting()
 	}
-	return x.sendHTTP1(out, body)
+	x.place.Sending()
+
+	var response *http.Response
+	if isGRPC(out) {
+		response, err = x.sendHTTP2(out, body, kept.reader)
+	} else {
+		response, err = x.sendHTTP1(out, body)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// The wait for the copies of volumes, which comes next, is not the app's time.
+	x.place.Answered()
+	x.backend.silence.end(time.Now())
+	if out.Context().Err() != nil { // The request has kept its place after its visitor has left.
+		response.Body.Close()
+		return nil, context.Cause(out.Context())
+	}
+	return response, nil
 }
 
 // idempotent reports whether a request may be sent again although it may have been
@@ -158,6 +206,9 @@ func (x *exchange) choose(ctx context.Context, mayWrite bool) error {
 		b := r.preferNearby(now, r.choose(now, failed), failed)
 		if other := r.dueForRetry(now); other != nil && other != b {
 			x.edge.dialer.tryAgain(ctx, other)
+		}
+		if len(r.backends) > 1 {
+			x.edge.dialer.probeSilent(ctx, r, now.Add(-silentAfter))
 		}
 		if b == nil {
 			if err := x.wait(ctx, r, r.untilRetry(now)); err != nil {

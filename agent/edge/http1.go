@@ -11,8 +11,11 @@ import (
 	"net/http/httptrace"
 	"net/textproto"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"waypoint/agent/edge/overload"
 )
 
 // trip is a request and its answer on an HTTP/1.1 connection. Package net/http writes the request and parses the
@@ -48,11 +51,13 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 	t := &trip{
 		conn:   conn,
 		pool:   &x.backend.conns,
-		detach: context.AfterFunc(out.Context(), func() { conn.Close() }),
+		detach: context.AfterFunc(out.Context(), func() { conn.abandon(x.place, x.edge.cfg.Wait) }),
 
 		wasHeld: x.wasHeld,
 	}
 	conn.left = maxAnswerHeader
+	conn.askedAt = time.Now()
+	first := t.pool.backlog.add(conn)
 	if body == nil {
 		err = conn.send(out)
 	} else {
@@ -61,6 +66,7 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 	if err == nil {
 		_, err = conn.in.Peek(1)
 	}
+	t.pool.backlog.remove(first, err == nil)
 	stale := err != nil && !conn.idleSince.IsZero()
 	var response *http.Response
 	if err == nil {
@@ -79,6 +85,15 @@ func (x *exchange) sendHTTP1(out *http.Request, body io.ReadCloser) (*http.Respo
 	sentAfter, _ := conn.sent()
 	x.sending = sending{begun: sentAfter != sentBefore, stale: stale}
 	return nil, err
+}
+
+// abandon ends a request whose visitor has left. An overloaded app only sees the end of its input. That cancels the
+// request if the app looks for it, and otherwise the request keeps its place until the app has done the work.
+func (c *appConn) abandon(place *overload.Place, longest time.Duration) {
+	keepsPlace := place.Abandon() && c.SetReadDeadline(time.Now().Add(longest)) == nil
+	if !keepsPlace || (switched{c}).CloseWrite() != nil {
+		c.Close()
+	}
 }
 
 // checkRequest refuses what Request.Write would send although it is not HTTP/1.1. The server of net/http has
@@ -171,7 +186,7 @@ func (t *trip) end(answered bool) {
 	stillOpen := t.detach()
 	reusable := stillOpen && answered && !t.last && !t.conn.ended
 	switch {
-	case !reusable || !t.upload.complete():
+	case !reusable || !t.upload.complete() || t.pool.backlog.needsWorkerOf(t.conn):
 		t.conn.Close()
 	case t.wasHeld:
 		t.pool.passOn(t.conn)

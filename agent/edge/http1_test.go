@@ -204,7 +204,7 @@ func TestLargeAnswersAreWhole(t *testing.T) {
 	})
 }
 
-func TestPartsOfUploadsArriveAtOnce(t *testing.T) {
+func TestPartsOfLargeUploadsArriveAtOnce(t *testing.T) {
 	parts := make(chan string)
 	c := serving(t, func(_ http.ResponseWriter, r *http.Request) {
 		for lines := bufio.NewScanner(r.Body); lines.Scan(); {
@@ -214,7 +214,7 @@ func TestPartsOfUploadsArriveAtOnce(t *testing.T) {
 	conn, err := net.Dial("tcp", c.addr)
 	must.NoError(t, err)
 	defer conn.Close()
-	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: web.localhost\r\nContent-Length: 8\r\n\r\n")
+	fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: web.localhost\r\nContent-Length: %d\r\n\r\n", maxSpool+1)
 	for _, part := range []string{"one", "two"} {
 		fmt.Fprintln(conn, part)
 		select {

@@ -17,6 +17,7 @@ const maxMeasured = usage.MaxTrafficApps
 const (
 	noInstanceReady = "no_instance_ready"
 	tooManyWaiting  = "too_many_waiting"
+	overloadedApp   = "overloaded"
 	noAnswer        = "no_answer"
 	notCopied       = "not_copied"  // The app has answered, but no copy of a volume has confirmed its writes.
 	refused         = "refused"     // An instance could not be connected to, and the request was tried elsewhere.
@@ -113,7 +114,7 @@ func (m *metrics) newApp(ref *apppb.Ref) *appMetrics {
 	for i, code := range []string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"} {
 		a.codes[i] = m.requests.WithLabelValues(project, app, workspace, code)
 	}
-	for _, reason := range []string{noInstanceReady, tooManyWaiting, noAnswer, notCopied, refused} {
+	for _, reason := range []string{noInstanceReady, tooManyWaiting, overloadedApp, noAnswer, notCopied, refused} {
 		a.failures[reason] = m.failures.WithLabelValues(project, app, workspace, reason)
 	}
 	return a

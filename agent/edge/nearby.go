@@ -84,7 +84,7 @@ func (r *route) preferNearby(now time.Time, chosen, avoid *backend) *backend {
 
 // isBusierThan reports whether a nearby backend is clearly busier than a far one, or may be.
 func (b *backend) isBusierThan(far *backend, now time.Time) bool {
-	if b.requests.Load() > far.requests.Load()+crowdedBy {
+	if b.requests.Load() > far.requests.Load()+crowdedBy || b.isSilent(now) {
 		return true
 	}
 	if b.responseTime.waiting.Load() == 0 {

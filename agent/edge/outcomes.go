@@ -2,10 +2,10 @@ package edge
 
 import (
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"time"
 
+	"waypoint/agent/edge/overload"
 	"waypoint/api/nodepb"
 	"waypoint/protocol"
 )
@@ -14,8 +14,6 @@ const (
 	cohortsPerStep = int(protocol.OutcomeStep / trafficInterval)
 	// cohortsKept covers enough time for a site whose only visitor is a monitor that comes once a minute.
 	cohortsKept = int(6 * time.Minute / trafficInterval)
-	// minPatience is how long a visitor must have waited for leaving to count. Browsers cancel requests all the time.
-	minPatience = 1500 * time.Millisecond
 	// maxQuickBody is the size in bytes above which a request may be slow because of its sender.
 	maxQuickBody = 64 << 10
 )
@@ -76,7 +74,7 @@ func (e *Edge) Sites() (sites []*nodepb.SiteRequests) {
 	defer e.mu.RUnlock()
 	for _, a := range e.apps {
 		if steps := a.outcomes.steps(); len(steps) > 0 {
-			sites = append(sites, &nodepb.SiteRequests{App: a.ref, Steps: steps})
+			sites = append(sites, &nodepb.SiteRequests{App: a.ref, Steps: steps, Overload: a.overload()})
 		}
 	}
 	return sites
@@ -88,15 +86,18 @@ type pending struct {
 	waits  bool // the visitor expects the answer to begin soon
 }
 
+// expectsPromptAnswer reports whether only the app can be the reason for a late answer to a request.
+func expectsPromptAnswer(r *http.Request) bool {
+	isUpload := r.ContentLength < 0 || r.ContentLength > maxQuickBody
+	return !opensStream(r) && !isUpload
+}
+
 // newPending counts an admitted request, if it is for the deployment that serves an app.
 func newPending(to *route, r *http.Request) pending {
 	if to.problem != nil || to.numbered || to.held {
 		return pending{}
 	}
-	// A stream may send its header only with its first event.
-	isStream := isGRPC(r) || slices.Contains(r.Header["Accept"], "text/event-stream")
-	isUpload := r.ContentLength < 0 || r.ContentLength > maxQuickBody
-	p := pending{cohort: to.app.outcomes.current(), waits: !isStream && !isUpload}
+	p := pending{cohort: to.app.outcomes.current(), waits: expectsPromptAnswer(r)}
 	if p.waits {
 		p.cohort.waiting.Add(1)
 	}
@@ -112,7 +113,7 @@ func (p *pending) resolve(status int, arrived time.Time) {
 		p.cohort.failed.Add(1)
 	case status != 0:
 		p.cohort.answered.Add(1)
-	case p.waits && time.Since(arrived) >= minPatience:
+	case p.waits && time.Since(arrived) >= overload.MinPatience:
 		p.cohort.abandoned.Add(1)
 	}
 	if p.waits {

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"waypoint/agent/edge/overload"
 	"waypoint/api/clusterpb"
 	"waypoint/api/commandpb"
 	"waypoint/api/deploymentpb"
@@ -121,7 +122,7 @@ func TestStreamsAndUploadsDoNotHang(t *testing.T) {
 func TestARequestWaitsUntilItsVisitorGivesUp(t *testing.T) {
 	s := newSampledSite(t)
 	visitor := s.open("GET /hang", "", "")
-	time.AfterFunc(minPatience, func() { visitor.Close() })
+	time.AfterFunc(overload.MinPatience, func() { visitor.Close() })
 	s.open("GET /hang", "", "")
 	s.pass(20 * time.Second)
 	s.counts("0/0/0/0 0/0/1/1")

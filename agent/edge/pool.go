@@ -35,6 +35,7 @@ const (
 // pool has the idle connections to an instance, and the requests that wait for one.
 type pool struct {
 	keepAlive atomic.Int64 // how long a connection may be idle, in nanoseconds
+	backlog   backlog
 
 	mu       sync.Mutex
 	idle     []*appConn // the newest last

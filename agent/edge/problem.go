@@ -121,6 +121,17 @@ func tooBusy(host string) *problem {
 	}
 }
 
+func overloaded(host string) *problem {
+	return &problem{
+		status:  http.StatusServiceUnavailable,
+		title:   fmt.Sprintf("The app at %s gets more requests than it can serve.", host),
+		heading: fmt.Sprintf("%s has too many visitors right now.", host),
+		text:    "Your request was not carried out. Try again in a moment.",
+		hint:    `"waypoint status" tells its developers who asks most.`,
+		reason:  overloadedApp,
+	}
+}
+
 func brokenAnswer(host string) *problem {
 	return &problem{
 		status:  http.StatusBadGateway,

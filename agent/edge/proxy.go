@@ -16,6 +16,7 @@ func (e *Edge) serve(w http.ResponseWriter, r *http.Request) {
 	host := hostOf(r.Host)
 	x := &exchange{
 		edge:   e,
+		in:     r,
 		host:   host,
 		route:  e.route(host),
 		answer: answer{ResponseWriter: w, last: &e.leaving, started: time.Now()},

@@ -41,17 +41,28 @@ func isStatic(request *http.Request, response *http.Response) bool {
 		return false
 	}
 
-	switch strings.ToLower(path.Ext(request.URL.Path)) {
-	case ".css", ".js", ".mjs", ".map", ".wasm", ".woff", ".woff2", ".ttf", ".otf", ".eot",
-		".png", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".svg", ".ico", ".mp3", ".ogg", ".wav", ".mp4", ".webm":
+	if isAssetPath(request.URL.Path) {
 		// A route such as "/unsubscribe/NAME" matches any name, and answers with a page.
 		kind := response.Header.Get("Content-Type")
 		return !strings.HasPrefix(kind, "text/html") && !strings.HasPrefix(kind, "application/json")
+	}
+
+	switch strings.ToLower(path.Ext(request.URL.Path)) {
 	case ".html", ".htm", ".txt", ".xml", ".json", ".webmanifest", ".csv", ".pdf", ".zip", ".gz":
 		// Frameworks generate these too, and give them an ETag. Only a file has a time of modification, which a 304 may omit.
 		isDated := response.Header["Last-Modified"] != nil ||
 			(status == http.StatusNotModified && request.Header["If-Modified-Since"] != nil)
 		return isDated && request.URL.RawQuery == ""
+	}
+	return false
+}
+
+// isAssetPath reports whether a path names a file of a kind that pages embed.
+func isAssetPath(name string) bool {
+	switch strings.ToLower(path.Ext(name)) {
+	case ".css", ".js", ".mjs", ".map", ".wasm", ".woff", ".woff2", ".ttf", ".otf", ".eot",
+		".png", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".svg", ".ico", ".mp3", ".ogg", ".wav", ".mp4", ".webm":
+		return true
 	}
 	return false
 }

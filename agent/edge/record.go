@@ -87,6 +87,7 @@ func (x *exchange) end(r *http.Request) {
 	}
 	x.leave()
 	x.endUse()
+	x.edge.buffers.refund(x.charged)
 	x.answer.pending.resolve(0, x.answer.started)
 	if x.route.app != nil {
 		x.route.app.outliers.observe(r, &x.answer, x.failure)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"waypoint/agent/edge/accesslog"
+	"waypoint/agent/edge/overload"
 	"waypoint/api/apppb"
 	"waypoint/api/deploymentpb"
 	"waypoint/api/hostnamepb"
@@ -29,7 +30,8 @@ type route struct {
 	needsTLS bool                  // that host has no certificate, so only a proxy with TLS may pass its requests on
 	app      *app                  // nil if the host is unknown
 	log      *accesslog.Deployment // nil if there is no deployment
-	backends []*backend            // the ready instances
+	backends []*backend            // the ready instances, or else those that run
+	limiter  *overload.Limiter     // nil for a single version, whose visitors say nothing about the others
 	problem  *problem              // why there can be no backends
 	held     bool                  // an update or a last backup holds the workspace, so there are no backends
 	changed  *state.WatchSet       // fires when the route may be outdated
@@ -58,6 +60,7 @@ type app struct {
 	unconfirmed rate.Sometimes
 	outcomes    outcomes
 	outliers    outliers
+	limiters    map[uint32]*overload.Limiter // by backend.port; guarded by Edge.mu
 }
 
 // route returns the current route of a host. The host may be followed by one of its paths: "example.com/api".
@@ -161,6 +164,9 @@ func (e *Edge) findRoute(name string) *route {
 	if d.GetService().IsMainPort(port) {
 		port = 0
 	}
+	if !r.numbered {
+		r.limiter = e.limiterOf(r.app, port)
+	}
 	e.addBackends(r, tx, d, port)
 	return r
 }
@@ -177,20 +183,37 @@ func (e *Edge) addBackends(r *route, tx *state.Tx, d *deploymentpb.Deployment, p
 	instances := tx.InstancesOfDeployment(d.GetId())
 	// Each report of a machine outdates a route that has read the machine, so most routes do not read it.
 	hasSurplus := len(instances) > int(d.GetInstances())
+	var unready []*deploymentpb.Instance
 	for _, instance := range instances {
 		if r.storage.all.depose(instance.GetMachine()) || !d.IsAwake() || !instance.HasWoken(d) {
 			continue
 		}
-		if ready(instance) && !(hasSurplus && tx.Replaced(instance)) {
+		switch {
+		case !stays(instance) || (hasSurplus && tx.Replaced(instance)):
+		case ready(instance):
+			r.backends = append(r.backends, e.backend(instance, port))
+		case instance.GetPhase() == deploymentpb.Phase_PHASE_UNREADY:
+			unready = append(unready, instance)
+		}
+	}
+
+	// If all instances fail their checks, these no longer say which one is better, and a slow site beats a dead one.
+	if len(r.backends) == 0 && r.port == nil {
+		for _, instance := range unready {
 			r.backends = append(r.backends, e.backend(instance, port))
 		}
 	}
 }
 
+// stays reports whether an instance is attached, and not about to stop or restart.
+func stays(i *deploymentpb.Instance) bool {
+	restarting := len(i.GetRestartWanted()) > 0 && i.RestartDue()
+	return i.GetState() == deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED && !i.GetAskedToEnd() && !restarting
+}
+
 // ready reports whether an instance takes new requests.
 func ready(i *deploymentpb.Instance) bool {
-	restarting := len(i.GetRestartWanted()) > 0 && i.RestartDue()
-	if i.GetState() != deploymentpb.InstanceState_INSTANCE_STATE_ATTACHED || i.GetAskedToEnd() || restarting {
+	if !stays(i) {
 		return false
 	}
 	if i.GetPhase() == deploymentpb.Phase_PHASE_UNSPECIFIED {
@@ -201,14 +224,19 @@ func ready(i *deploymentpb.Instance) bool {
 
 // app returns what is remembered of an app. The caller has locked e.mu.
 func (e *Edge) app(ref *apppb.Ref) *app {
-	name := ref.GetProject() + "/" + ref.GetApp() + "/" + ref.GetWorkspace()
+	name := appKey(ref)
 	a := e.apps[name]
 	if a == nil {
-		a = &app{ref: ref, metrics: e.metrics.add(ref, len(e.apps))}
+		a = &app{ref: ref, metrics: e.metrics.add(ref, len(e.apps)), limiters: map[uint32]*overload.Limiter{}}
 		a.unconfirmed.Interval = time.Minute
 		e.apps[name] = a
 	}
 	return a
+}
+
+// appKey returns the key of an app in Edge.apps.
+func appKey(ref *apppb.Ref) string {
+	return ref.GetProject() + "/" + ref.GetApp() + "/" + ref.GetWorkspace()
 }
 
 // backend returns the backend for a port of an instance, and updates it with the instance's row.

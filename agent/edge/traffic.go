@@ -41,7 +41,7 @@ func (o *outliers) observe(r *http.Request, answer *answer, failure string) {
 }
 
 // Sampler copies the growth of an edge's metrics to a history, so that requests do no work for that history. It
-// also ages what Edge.Sites returns.
+// also ages what Edge.Sites returns, and keeps Edge.Responsiveness true.
 type Sampler struct {
 	Edge    *Edge
 	History *usage.Traffic
@@ -53,6 +53,7 @@ type Sampler struct {
 func (s *Sampler) Run(ctx context.Context) error {
 	for range pace.Ticks(ctx, trafficInterval) {
 		s.sample()
+		s.Edge.probeSuspects(ctx)
 	}
 	return nil
 }

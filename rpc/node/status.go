@@ -40,6 +40,7 @@ type Local struct {
 	Vitals    func() *nodepb.Vitals
 	UnusedFor func(context.Context, *nodepb.UseRequest) ([]int64, error)
 	Look      func(context.Context, *runnerpb.Look) *runnerpb.Looked
+	OnQueue   func(*nodepb.Queue)
 	Logs      func() *clusterpb.LogStatus // may be nil
 }
 
@@ -88,6 +89,10 @@ func (s *Service) Status(ctx context.Context, req *nodepb.StatusRequest) (*nodep
 	}
 	if req.GetLook() != nil {
 		return &nodepb.StatusResponse{Looked: s.cfg.Local.Look(ctx, req.GetLook())}, nil
+	}
+	if req.GetQueue() != nil {
+		s.cfg.Local.OnQueue(req.GetQueue())
+		return &nodepb.StatusResponse{}, nil
 	}
 	status := s.cfg.Local.Status()
 	if req.GetVitals() {

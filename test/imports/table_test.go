@@ -218,6 +218,7 @@ func manyFields() map[string]string {
 	return map[string]string{
 		"agent.Agent":                "a field for each part of a server",
 		"agent.Config":               "a field for each setting of a server",
+		"agent/edge.Config":          "what a server plugs into its URL service",
 		"cluster.Config":             "the settings of a node, and what its caller plugs in",
 		"fsm/state.tables":           "a field for each table",
 		"machine.Service":            "a field for each part of the service, and for each channel between them",
