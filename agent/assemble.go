@@ -157,8 +157,9 @@ func (a *Agent) newSessions(store *state.Store) {
 		Check:        checker.Check,
 		Collect:      a.appLogs.Add,
 		Quorum:       instance.Quorum{CaughtUp: c.Consensus.Clock.WhenSynced(), Lost: a.activity.QuorumLost},
-		// These two are closures because a.tunnels and a.hostnames do not exist yet.
-		Probe: func(id string, refused func(string)) error { return a.tunnels.Probe(id, refused) },
+		// These are closures because a.allVitals, a.tunnels and a.hostnames do not exist yet.
+		Vitals: func() map[string]*nodepb.StatusResponse { return a.allVitals.Latest() },
+		Probe:  func(id string, refused func(string)) error { return a.tunnels.Probe(id, refused) },
 		Drain: func(ctx context.Context, row *deploymentpb.Instance, stopping bool) {
 			a.hostnames.DrainInstance(ctx, row, stopping)
 		},
@@ -430,6 +431,7 @@ func (a *Agent) clusterServices(replicated *call.State, store *state.Store, cfg 
 		Visited:   a.edge.Visits.Recent,
 		UnusedFor: a.activity.UnusedFor,
 		Look:      a.runners.Look,
+		OnQueue:   a.edge.JoinLimit,
 		Logs:      a.appLogs.Status,
 		Vitals:    func() *nodepb.Vitals { return a.vitals(cfg.DataDir) },
 	}

@@ -105,6 +105,7 @@ func (a *Agent) askToLook(ctx context.Context, nodeID string, look *runnerpb.Loo
 // adds what the visitors of this node get, and which machine services it does not hear from.
 func (a *Agent) vitals(dataDir string) *nodepb.Vitals {
 	v := &nodepb.Vitals{Runners: a.runners.Disks(), Certificates: map[string]*nodepb.Validity{}, Sites: a.edge.Sites()}
+	v.Instances = a.edge.Responsiveness()
 	v.SilentMachines = a.silentMachines()
 	v.ClockOffset = int64(a.cluster.Consensus.Clock.Offset())
 	v.ClocksAhead = int64(a.cluster.Consensus.Clock.HeldStep())

@@ -376,3 +376,17 @@ func TestRestartUsesTheStopSignal(t *testing.T) {
 	p.signal(syscall.SIGUSR1) // as the engine does
 	p.wantExit(0)
 }
+
+func TestAHungChildIsRestartedWithItsConfiguration(t *testing.T) {
+	t.Parallel()
+	h := homes(t, 1)[0]
+	h.set(func() { h.config = config(1, "A", "1") })
+	p := start(t, options{servers: []*home{h}}, "sh", "-c", runsUntilTerm)
+	p.waitForStdout("A=1")
+
+	order := restartGrant(1)
+	order.GetRestart().Hung = true
+	h.until("the start", func() bool { return h.child.GetStarts() == 1 })
+	h.broadcast(order)
+	h.until("the restart", func() bool { return h.child.GetStarts() == 2 && h.child.GetPid() != 0 })
+}

@@ -52,8 +52,8 @@ func runInit(s *supervisor) Result {
 		select {
 		case config := <-s.cfg.Configs:
 			s.handleConfig(config)
-		case starts := <-s.cfg.RestartGrants:
-			s.handleRestartGrant(starts)
+		case grant := <-s.cfg.RestartGrants:
+			s.handleRestartGrant(grant)
 			restartBegun = restartBegun || s.phase == restarting
 		case update := <-s.files.done:
 			s.handleFilesWritten(update)

@@ -103,21 +103,27 @@ func (s *supervisor) reportConfig() {
 }
 
 // handleRestartGrant restarts the child for the latest configuration, if the
-// grant is for the running child and a restart is still needed.
-func (s *supervisor) handleRestartGrant(starts uint32) {
+// grant is for the running child and a restart is still needed. A hung child always needs one.
+func (s *supervisor) handleRestartGrant(grant *entrypointpb.Restart) {
 	select {
 	case config := <-s.cfg.Configs:
 		s.handleConfig(config) // it came before the grant
 	default:
 	}
-	if s.phase != running || starts != s.starts {
+	if s.phase != running || grant.GetStarts() != s.starts {
 		return
 	}
-	if !s.configs.needsRestart() {
+
+	switch {
+	case grant.GetHung() && !s.configs.cannotRestart:
+		s.logf("the app has answered neither health checks nor visitors for minutes: restarting the command")
+	case s.configs.needsRestart():
+		s.logf("%s: restarting the command", s.configs.restartReason())
+	default:
 		s.applyLatest()
 		return
 	}
-	s.logf("%s: restarting the command", s.configs.restartReason())
+
 	s.phase = restarting
 	if s.cfg.Init != nil {
 		restartInit(s)

@@ -46,7 +46,7 @@ type Config struct {
 	Files         *files.Set
 	Signals       <-chan os.Signal            // see CatchSignals
 	Configs       <-chan *entrypointpb.Config // one slot with the newest configuration; nil if none will come
-	RestartGrants <-chan uint32               // see entrypointpb.Restart
+	RestartGrants <-chan *entrypointpb.Restart
 
 	// CanDrainRequests reports whether a node will announce on RequestsDrained that a stopping child has no more
 	// requests.
@@ -143,8 +143,8 @@ func (s *supervisor) run() Result {
 			s.handleConfig(config)
 		case order := <-s.cfg.Sleep.Orders:
 			s.sleep.handleOrder(order)
-		case starts := <-s.cfg.RestartGrants:
-			s.handleRestartGrant(starts)
+		case grant := <-s.cfg.RestartGrants:
+			s.handleRestartGrant(grant)
 		case <-s.cfg.RequestsDrained:
 			s.handleRequestsDrained()
 		case update := <-s.files.done:

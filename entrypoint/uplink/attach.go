@@ -92,7 +92,7 @@ func (a *attachment) Receive(down *entrypointpb.Down) {
 	case *entrypointpb.Down_Sleep:
 		a.uplink.handleSleep(kind.Sleep, a.stream.Generation)
 	case *entrypointpb.Down_Restart:
-		a.uplink.handleRestartGrant(kind.Restart.GetStarts())
+		a.uplink.handleRestartGrant(kind.Restart)
 	case *entrypointpb.Down_Exec:
 		a.uplink.sessions.Open(a.stream.Sticky, kind.Exec.GetSessionId())
 	case *entrypointpb.Down_Drained:

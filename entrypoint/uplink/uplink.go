@@ -62,12 +62,12 @@ type Tunnels interface {
 
 // Uplink is the connection of an instance to the cluster.
 type Uplink struct {
-	Log             *LogBuffer                // lines to send
-	Configs         chan *entrypointpb.Config // one slot that holds the newest
-	RestartGrants   chan uint32               // one slot that holds the newest
-	RequestsDrained chan struct{}             // one slot: a child that is stopping has no more requests
-	Names           chan *entrypointpb.Names  // one slot that holds the newest
-	Sleep           chan *entrypointpb.Sleep  // one slot that holds the newest
+	Log             *LogBuffer                 // lines to send
+	Configs         chan *entrypointpb.Config  // one slot that holds the newest
+	RestartGrants   chan *entrypointpb.Restart // one slot that holds the newest
+	RequestsDrained chan struct{}              // one slot: a child that is stopping has no more requests
+	Names           chan *entrypointpb.Names   // one slot that holds the newest
+	Sleep           chan *entrypointpb.Sleep   // one slot that holds the newest
 
 	client     *client.Client
 	api        entrypointpb.EntrypointClient
@@ -122,7 +122,7 @@ func New(cfg Config) (*Uplink, error) {
 	u := &Uplink{
 		Log:             NewLogBuffer(cfg.LogBytes),
 		Configs:         make(chan *entrypointpb.Config, 1),
-		RestartGrants:   make(chan uint32, 1),
+		RestartGrants:   make(chan *entrypointpb.Restart, 1),
 		RequestsDrained: make(chan struct{}, 1),
 		Names:           make(chan *entrypointpb.Names, 1),
 		Sleep:           make(chan *entrypointpb.Sleep, 1),
@@ -287,10 +287,10 @@ func (u *Uplink) handleSleep(order *entrypointpb.Sleep, generation uint64) {
 	}
 }
 
-func (u *Uplink) handleRestartGrant(starts uint32) {
+func (u *Uplink) handleRestartGrant(grant *entrypointpb.Restart) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	replace(u.RestartGrants, starts)
+	replace(u.RestartGrants, grant)
 }
 
 // replace puts a value into a slot, in place of one that was not taken yet. Only one goroutine at a time may call it

@@ -60,6 +60,10 @@ func notReady(format string, args ...any) error {
 	return &instance.NotReadyError{Reason: fmt.Sprintf(format, args...)}
 }
 
+func silent(format string, args ...any) error {
+	return &instance.NotReadyError{Reason: fmt.Sprintf(format, args...), IsSilent: true}
+}
+
 // run runs the command of a check.
 func (c *Checker) run(ctx context.Context, i *deploymentpb.Instance, check *deploymentpb.HealthCheck) error {
 	name := check.GetCommand()[0]
@@ -70,7 +74,7 @@ func (c *Checker) run(ctx context.Context, i *deploymentpb.Instance, check *depl
 	case result.Refused != "":
 		return notReady("%s: %s", name, result.Refused)
 	case result.Late:
-		return notReady("%s: did not end within %s", name, check.Limit())
+		return silent("%s: did not end within %s", name, check.Limit())
 	case result.ExitCode != 0:
 		return notReady("%s: exit code %d", name, result.ExitCode)
 	}

@@ -112,7 +112,7 @@ func (c *Checker) get(
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return 0, notReady("GET %s: no response within %s", path, limit)
+		return 0, silent("GET %s: no response within %s", path, limit)
 	case err != nil:
 		return 0, notReady("GET %s: %v", path, err)
 	}

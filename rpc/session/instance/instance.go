@@ -16,6 +16,7 @@ import (
 	"waypoint/api/deploymentpb"
 	"waypoint/api/entrypointpb"
 	"waypoint/api/logspb"
+	"waypoint/api/nodepb"
 	"waypoint/errs"
 	"waypoint/fsm/state"
 	"waypoint/internal/logs"
@@ -44,6 +45,8 @@ type Config struct {
 	// Drain returns when an instance has no more requests, or they have taken too long. By default it
 	// returns at once. stopping is true before a stop, which unlike a restart cannot be read from the state.
 	Drain func(ctx context.Context, instance *deploymentpb.Instance, stopping bool)
+	// Vitals returns the last answers of the servers, which say what their visitors get. It must not block, and may be nil.
+	Vitals func() map[string]*nodepb.StatusResponse
 	// Collect gets each new log line, and must not block. It may be nil.
 	Collect func(deploymentID, instanceID string, lines ...*logspb.Line)
 	Quorum  Quorum
@@ -66,6 +69,8 @@ type Config struct {
 	ProbeEvery time.Duration
 	// WorkerDelay is how long a worker without a health check must run to count as ready. Default: 5 s.
 	WorkerDelay time.Duration
+	// HungAfter is how long an app must answer nobody before it is restarted. Default: 2 minutes.
+	HungAfter time.Duration
 	// Reconcile is the pause between two comparisons of this node's rows with its streams. Default: 2 s.
 	Reconcile time.Duration
 }
@@ -80,6 +85,9 @@ func (c Config) withDefaults() Config {
 	if c.Drain == nil {
 		c.Drain = func(context.Context, *deploymentpb.Instance, bool) {}
 	}
+	if c.Vitals == nil {
+		c.Vitals = func() map[string]*nodepb.StatusResponse { return nil }
+	}
 	c.SpareInstances = cmp.Or(c.SpareInstances, 1000)
 	c.RingBytes = cmp.Or(c.RingBytes, 16<<20)
 	c.LogBudget = cmp.Or(c.LogBudget, 64<<20)
@@ -88,6 +96,7 @@ func (c Config) withDefaults() Config {
 	c.Heartbeat = cmp.Or(c.Heartbeat, protocol.Heartbeat)
 	c.ProbeEvery = cmp.Or(c.ProbeEvery, 10*time.Second)
 	c.WorkerDelay = cmp.Or(c.WorkerDelay, 5*time.Second)
+	c.HungAfter = cmp.Or(c.HungAfter, 2*time.Minute)
 	c.Reconcile = cmp.Or(c.Reconcile, 2*time.Second)
 	return c
 }
@@ -157,7 +166,7 @@ func (r *Registry) Run(ctx context.Context) error {
 	defer r.life.Close()
 	endIdle := func(ctx context.Context) error { return r.streams.EndIdle(ctx, r.cfg.IdleTimeout) }
 	moveAway := func(ctx context.Context) error { return r.streams.MoveWhileDrained(ctx, r.cfg.Node, move) }
-	return task.Run(ctx, r.reconcile, r.sendGrants, r.removeOldRings, moveAway, endIdle)
+	return task.Run(ctx, r.reconcile, r.sendGrants, r.restartHung, r.removeOldRings, moveAway, endIdle)
 }
 
 // move returns a function that asks an instance to move to one of the servers.

@@ -18,7 +18,7 @@ func TestLateInstanceIsToldWhatToWrite(t *testing.T) {
 		{&deploymentpb.HealthCheck{Http: "/"}, "[::]:80", "write url { port = 80 }"},
 		{&deploymentpb.HealthCheck{Command: []string{"false"}}, "[::]:80", "not healthy within 1m0s: failed; if it needs longer"},
 	} {
-		got := lateText(&deploymentpb.Service{Health: test.health}, 3000, strings.Fields(test.listening), &NotReadyError{"failed"})
+		got := lateText(&deploymentpb.Service{Health: test.health}, 3000, strings.Fields(test.listening), &NotReadyError{Reason: "failed"})
 		if !strings.Contains(got, test.want) {
 			t.Errorf("%q is missing in %q", test.want, got)
 		}

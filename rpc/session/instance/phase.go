@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -15,6 +16,8 @@ import (
 // NotReadyError is the result of a check that an instance has not passed.
 type NotReadyError struct {
 	Reason string // for display: "GET /healthz: status 503"
+	// IsSilent says that the check has ended because its time was up.
+	IsSilent bool
 }
 
 func (e *NotReadyError) Error() string { return e.Reason }
@@ -34,6 +37,8 @@ type checks struct {
 	since     time.Time // when this node first saw the child that is being checked
 	failures  int       // failed checks in a row
 	listening []string  // see ChildState.listening
+	hang      hang
+	orderedAt time.Time // when the instance was last told to restart a hung child
 }
 
 // phaseOf returns the phase that follows from the state of a child. before is the last
@@ -61,6 +66,7 @@ func (r *Registry) restartChecks(a *attachment) {
 	a.checks.stop()
 	a.checks.since = time.Now()
 	a.checks.failures = 0
+	a.checks.hang = hang{wasReady: a.row.GetPhase() == deploymentpb.Phase_PHASE_READY}
 	if a.row.GetChildPid() != 0 {
 		r.scheduleCheck(a)
 	}
@@ -85,7 +91,7 @@ func (r *Registry) scheduleCheck(a *attachment) {
 	switch {
 	case ready && !hasHealthCheck && !canProbe:
 		return
-	case ready && a.checks.failures == 0:
+	case ready && (a.checks.failures == 0 || service.GetHealth().GetRetries() > 0):
 		every := r.cfg.ProbeEvery
 		if hasHealthCheck {
 			every = service.GetHealth().Every()
@@ -134,11 +140,12 @@ func (r *Registry) check(a *attachment, starts uint32) {
 		r.mu.Unlock()
 		return
 	}
+	patience := a.checks.hang.patience
 	r.mu.Unlock()
 	var err error
 	service := a.checks.service
 	if r.cfg.Check != nil && (hasHealthCheck || !service.GetWorker()) {
-		err = r.cfg.Check(r.life.Context(), row, service)
+		err = r.checkPatiently(row, service, patience)
 	}
 	r.finishCheck(a, starts, err)
 }
@@ -156,7 +163,7 @@ func (r *Registry) finishCheck(a *attachment, starts uint32, err error) {
 // probe asks a ready instance without a health check to report a port that refuses
 // connections. A refusal counts as a failed check, so a real check follows soon.
 func (r *Registry) probe(a *attachment, starts uint32) {
-	err := r.cfg.Probe(a.inst.id, func(reason string) { r.finishCheck(a, starts, &NotReadyError{reason}) })
+	err := r.cfg.Probe(a.inst.id, func(reason string) { r.finishCheck(a, starts, &NotReadyError{Reason: reason}) })
 	if err != nil {
 		r.cfg.Node.Logger.Debug("an instance could not be probed", "instance", a.inst.id, "error", err)
 	}
@@ -176,20 +183,29 @@ func (r *Registry) applyCheckResult(a *attachment, err error) {
 	switch {
 	case err == nil:
 		a.checks.failures = 0
+		a.checks.hang = hang{wasReady: true}
 		r.setPhase(a, deploymentpb.Phase_PHASE_READY, "")
 		return
 	case !errors.As(err, &failed):
 		r.cfg.Node.Logger.Debug("an instance could not be checked", "instance", a.inst.id, "error", err)
 		return
 	}
-	a.checks.failures++
-	limit := a.checks.service.StartLimit()
+
+	// The check has waited in the same queue as the visitors. Without this instance, the others would be busier still.
 	phase := a.row.GetPhase()
+	if failed.IsSilent && phase == deploymentpb.Phase_PHASE_READY && r.visitorsOf(a.row).sinceAnswer < answerLasts {
+		return
+	}
+
+	a.checks.failures++
+	a.checks.hang.noteFailure(failed, phase, a.checks.service.GetHealth())
+	limit := a.checks.service.StartLimit()
+	allowed := cmp.Or(int(a.checks.service.GetHealth().GetRetries()), maxFailures)
 	switch {
 	case phase == deploymentpb.Phase_PHASE_STARTING && time.Since(a.checks.since) >= limit:
 		reason := lateText(a.checks.service, a.row.GetPort(), a.checks.listening, failed)
 		r.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, reason)
-	case phase == deploymentpb.Phase_PHASE_READY && a.checks.failures >= maxFailures:
+	case phase == deploymentpb.Phase_PHASE_READY && a.checks.failures >= allowed:
 		r.setPhase(a, deploymentpb.Phase_PHASE_UNREADY, failed.Reason)
 	}
 }

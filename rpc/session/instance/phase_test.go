@@ -180,3 +180,52 @@ func TestPhaseSurvivesAMoveToAnotherNode(t *testing.T) {
 		t.Errorf("row %v", row)
 	}
 }
+
+func TestRetriesKeepAnInstanceReadyAtTheirInterval(t *testing.T) {
+	t.Parallel()
+	const retries = 50 // With a second between them, these would outlast the test's patience.
+	f := rpctest.New(t)
+	_, token := sessiontest.DeployService(f, &deploymentpb.Service{
+		Health: &deploymentpb.HealthCheck{Http: "/healthz", Interval: durationpb.New(time.Millisecond), Retries: retries},
+	})
+	var c checker
+	n := sessiontest.NewNode(t, f, c.use)
+	e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{Child: &entrypointpb.ChildState{Pid: 7, Starts: 1}})
+	e.Welcome()
+	waitPhase(t, f, e.ID, deploymentpb.Phase_PHASE_READY)
+
+	before := c.calls.Load()
+	c.set(&instance.NotReadyError{Reason: "GET /healthz: status 503"})
+	waitPhase(t, f, e.ID, deploymentpb.Phase_PHASE_UNREADY)
+	if checks := c.calls.Load() - before; checks < retries-1 {
+		t.Errorf("it is unready after %d checks, want %d", checks, retries)
+	}
+}
+
+func TestEachHungInstanceGetsItsTurnToRestart(t *testing.T) {
+	t.Parallel()
+	f := rpctest.New(t)
+	_, token := sessiontest.DeployService(f, &deploymentpb.Service{
+		Health: &deploymentpb.HealthCheck{Http: "/healthz", Interval: durationpb.New(time.Millisecond)},
+	})
+	var c checker
+	n := sessiontest.NewNode(t, f, func(cfg *sessiontest.Config) {
+		c.use(cfg)
+		cfg.HungAfter = 2 * time.Second
+	})
+	var both []*sessiontest.Entrypoint
+	for range 2 {
+		e := sessiontest.Attach(t, n.Server.Dial(token), &entrypointpb.Hello{Child: &entrypointpb.ChildState{Pid: 7, Starts: 1}})
+		e.Welcome()
+		e.Config()
+		waitPhase(t, f, e.ID, deploymentpb.Phase_PHASE_READY)
+		both = append(both, e)
+	}
+
+	c.set(&instance.NotReadyError{Reason: "GET /healthz: no response", IsSilent: true})
+	for _, e := range both {
+		if order := e.Recv().GetRestart(); !order.GetHung() || order.GetStarts() != 1 {
+			t.Errorf("the order is %v, want the restart of the hung first child", order)
+		}
+	}
+}
