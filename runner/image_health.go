@@ -82,6 +82,7 @@ func setImageHealth(service *deploymentpb.Service, check *container.HealthConfig
 	timeout := max(cmp.Or(given.GetTimeout().AsDuration(), check.Timeout, imageHealthTimeout), time.Second)
 	service.Health = &deploymentpb.HealthCheck{
 		Command: command, Interval: durationpb.New(interval), Timeout: durationpb.New(timeout),
+		Retries: cmp.Or(given.GetRetries(), uint32(max(check.Retries, 0))),
 	}
 	untilUnhealthy := check.StartPeriod + time.Duration(cmp.Or(check.Retries, imageHealthRetries))*interval
 	service.StartTimeout = durationpb.New(max(service.StartLimit(), untilUnhealthy))

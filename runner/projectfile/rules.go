@@ -2,6 +2,7 @@ package projectfile
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -27,6 +28,7 @@ func (b *urlBlock) rules() (*hostnamepb.Rules, hcl.Diagnostics) {
 	diags := checkPage(b.ErrorPage, b.ErrorPageRange)
 	diags = append(diags, checkPage(b.MaintenancePage, b.MaintenancePageRange)...)
 	diags = append(diags, b.addLogin(rules)...)
+	diags = append(diags, b.addConcurrency(rules)...)
 	if b.Htpasswd != nil {
 		rules.Htpasswd = *b.Htpasswd
 		if len(rules.Htpasswd) > hostnamepb.MaxHtpasswd {
@@ -80,6 +82,25 @@ func (b *urlBlock) addLogin(rules *hostnamepb.Rules) hcl.Diagnostics {
 	if err := rules.CheckLoginOrigins(); err != nil {
 		return hcl.Diagnostics{hclfile.Invalid(b.Range, "Invalid login_origins", err.Error()+".")}
 	}
+	return nil
+}
+
+// addConcurrency adds the attribute "concurrency" to rules.
+func (b *urlBlock) addConcurrency(rules *hostnamepb.Rules) hcl.Diagnostics {
+	if b.Concurrency == nil {
+		return nil
+	}
+	if *b.Concurrency == "unlimited" {
+		rules.UnlimitedConcurrency = true
+		return nil
+	}
+
+	limit, err := strconv.ParseUint(*b.Concurrency, 10, 16)
+	if err != nil || limit == 0 {
+		return hcl.Diagnostics{hclfile.Invalid(b.ConcurrencyRange, "Invalid concurrency",
+			`Set a number from 1 to 65535, or "unlimited". Without the attribute, the limit adapts to the app.`)}
+	}
+	rules.Concurrency = uint32(limit)
 	return nil
 }
 

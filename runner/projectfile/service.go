@@ -65,6 +65,10 @@ type urlBlock struct {
 	// built-in message.
 	MaintenancePage      string    `hcl:"maintenance_page,optional"`
 	MaintenancePageRange hcl.Range `hcl:"maintenance_page,attr_value_range"`
+	// Concurrency is the number of requests that each server gives an instance at a time, or `"unlimited"`. By default,
+	// there is a limit only while the app [is overloaded](../guides/sites.md#survive-too-many-visitors).
+	Concurrency      *string   `hcl:"concurrency,optional"`
+	ConcurrencyRange hcl.Range `hcl:"concurrency,attr_value_range"`
 	// SynchronousReads can be set to false so that responses to GET requests do not
 	// [wait for the copies of volumes](guarantees.md#confirmed-files-survive), or to true so that all of them do. By
 	// default, they wait unless they are static files.
@@ -90,8 +94,8 @@ type healthBlock struct {
 	// Command is a program with its arguments that runs in the instance. The check passes if it exits with 0.
 	// By default, no command runs.
 	Command []string `hcl:"command,optional"`
-	// Image runs the HEALTHCHECK of the image, if it has one, on the platform `docker`. Its durations are the defaults of
-	// `interval` and `timeout`, and can prolong `start`. The default is false.
+	// Image runs the HEALTHCHECK of the image, if it has one, on the platform `docker`. Its settings are the defaults of
+	// `interval`, `timeout` and `retries`, and can prolong `start`. The default is false.
 	Image bool `hcl:"image,optional"`
 	// MaxEarlyFailures is the number of failures, within five minutes of its deployment, after which an app with
 	// `may_exit` is not started again. By default, there is no limit.
@@ -102,6 +106,9 @@ type healthBlock struct {
 	// Timeout is the duration after which one check has failed. The default is `"2s"`.
 	Timeout      string    `hcl:"timeout,optional"`
 	TimeoutRange hcl.Range `hcl:"timeout,attr_value_range"`
+	// Retries is the number of checks in a row that must fail, at their interval, to make an instance unready. By
+	// default, a failed check is repeated once, after a second.
+	Retries uint16 `hcl:"retries,optional"`
 	// MaxStart is the longest duration for which a new instance that [makes progress](../guides/updates.md)
 	// is waited for. The default is `"6h"`.
 	MaxStart      string    `hcl:"max_start,optional"`
@@ -185,7 +192,7 @@ func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 			kinds++
 		}
 	}
-	hasTiming := b.Interval != "" || b.Timeout != ""
+	hasTiming := b.Interval != "" || b.Timeout != "" || b.Retries > 0
 	switch {
 	case b.Host != "" && b.HTTP == "":
 		return nil, hcl.Diagnostics{hclfile.Invalid(b.HostRange, "Host without a request",
@@ -199,7 +206,7 @@ func (b *healthBlock) check() (*deploymentpb.HealthCheck, hcl.Diagnostics) {
 	case kinds == 0:
 		return nil, nil
 	}
-	check := &deploymentpb.HealthCheck{Http: b.HTTP, Host: b.Host, Tcp: b.TCP, Command: b.Command}
+	check := &deploymentpb.HealthCheck{Http: b.HTTP, Host: b.Host, Tcp: b.TCP, Command: b.Command, Retries: uint32(b.Retries)}
 	var diags, d hcl.Diagnostics
 	if b.HTTP != "" && !strings.HasPrefix(b.HTTP, "/") {
 		diags = append(diags, hclfile.Invalid(b.HTTPRange, "Invalid path",

@@ -61,11 +61,19 @@ app "web" {
   workspace "test" {
     url { maintenance_page = "<p>Soon" }
   }
+  workspace "fixed" {
+    url { concurrency = 8 }
+  }
+  workspace "free" {
+    url { concurrency = "unlimited" }
+  }
 }
 `
 	for workspace, want := range map[string]*hostnamepb.Rules{
 		"default": {Compress: true, ErrorPage: "<p>Sorry"},
 		"staging": {Compress: true, ErrorPage: "<p>Sorry", Htpasswd: "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=", Allow: []string{"10.0.0.0/8"}},
+		"fixed":   {Concurrency: 8},
+		"free":    {UnlimitedConcurrency: true},
 		"test":    {MaintenancePage: "<p>Soon"},
 	} {
 		if got := load(t, file, nil, workspace).App("web").Rules; !proto.Equal(got, want) {
@@ -87,6 +95,7 @@ func TestInvalidServices(t *testing.T) {
 		"worker's port":   {"url {\n enabled = false \n}\nhealth {\n tcp = true \n}", "waypoint.hcl:6,1: Health check without a port"},
 		"port of the app": {"health {\n tcp = true \n}\nworkspace \"default\" {\n url {\n enabled = false \n}\n}", "waypoint.hcl:7,2: Health check without a port"},
 		"password":        {"url {\n htpasswd = \"ann:secret\" \n}", "waypoint.hcl:4,13: Invalid htpasswd"},
+		"no concurrency":  {"url {\n concurrency = 0 \n}", "waypoint.hcl:4,16: Invalid concurrency"},
 		"no users":        {"url {\n htpasswd = \"\" \n}", "There is no user"},
 		"stale consent":   {"url {\n login = true\n removed_guards = [\"login\"] \n}", "take it out of removed_guards"},
 		"unknown guard":   {"url {\n removed_guards = [\"Login\"] \n}", "is no guard"},

@@ -113,6 +113,9 @@ func (s *service) writeHealth(w *writer, hasURL bool) {
 	if !usesImage || check.Timeout != nil {
 		w.text("timeout", duration(durationOr(check.Timeout, healthTimeout)))
 	}
+	if check.Retries != nil && retries > 0 {
+		w.set("retries", strconv.FormatUint(retries, 10))
+	}
 	// Docker gives up on a container after the start period and then as many failed checks as there are retries.
 	untilUnhealthy := durationOr(check.StartPeriod, 0) + time.Duration(retries)*interval
 	w.text("start", duration(max(minStart, untilUnhealthy)))

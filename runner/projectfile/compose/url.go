@@ -255,7 +255,7 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 		w.at = s.at(extension, key)
 		switch key {
 		case disposableKey, extraPortsKey, followKey, maxStartKey, schedulesKey, urlPortKey:
-		case "loopback", "synchronous_reads", "synchronous_websockets":
+		case "concurrency", "loopback", "synchronous_reads", "synchronous_websockets":
 			w.set(key, s.scalar(values[key]))
 		case "removed_guards": // The app may have lost its URL together with its guard.
 			s.writeGuard(w, key)
@@ -266,7 +266,7 @@ func (s *service) writeURLSettings(w *writer, hasURL bool) {
 				s.warn(key+" has no effect, because it guards only URLs, and the service has none", extension, key)
 			}
 		default:
-			s.refuse(unknownSetting(extension, key, "allow, disposable_paths, extra_ports, follow, "+
+			s.refuse(unknownSetting(extension, key, "allow, concurrency, disposable_paths, extra_ports, follow, "+
 				"htpasswd, login, login_except, login_origins, loopback, max_start, removed_guards, schedules, "+
 				"synchronous_reads, synchronous_websockets or url_port"), extension, key)
 		}
