@@ -242,6 +242,7 @@ func projectExamples() map[problems.Kind]example {
 			edit(w, w.Store.Read().Instance("web1"), func(i *deploymentpb.Instance) { i.LostNames = []string{"gone", "web"} })
 		}},
 		problems.SiteFailing:   {siteKey, "shop/web fails its visitors", (*world).failVisitors},
+		problems.AppOverloaded: {"app/shop/web/default/overload/", `paths: "/tags/*" (98%); user agents: "Bot\n" (98%)`, (*world).overload},
 		problems.WorkspaceHeld: {"app/shop//default/held/", "shop is paused for an update", func(w *world) { w.hold(0) }},
 		problems.AppInMaintenance: {"app/shop/web/default/maintenance/", "shop/web is in maintenance", func(w *world) {
 			put(w, &hostnamepb.Site{App: shop("web"), Maintenance: &hostnamepb.Maintenance{Since: in(0)}})

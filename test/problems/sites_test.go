@@ -20,8 +20,18 @@ func (w *world) visit(server string, step *nodepb.Outcomes) {
 
 func (w *world) failVisitors() { w.visit("b", &nodepb.Outcomes{Answered: 1, Failed: 9}) }
 
+// overload lets a server refuse most requests, which come from one crawler.
+func (w *world) overload() {
+	w.failVisitors()
+	w.vitals["id-b"].Vitals.Sites[0].Overload = &nodepb.Overload{
+		Refused:    500,
+		Paths:      map[string]uint32{"/tags/*": 98, "/": 2},
+		UserAgents: map[string]uint32{"Bot\n": 98, "Firefox": 2},
+	}
+}
+
 func TestAFailingSiteIsNotToldBesideItsCause(t *testing.T) {
-	for _, kind := range []problems.Kind{problems.AppDown, problems.DatabaseDown, problems.AppInMaintenance} {
+	for _, kind := range []problems.Kind{problems.AppDown, problems.DatabaseDown, problems.AppInMaintenance, problems.AppOverloaded} {
 		w := newWorld(t)
 		w.failVisitors()
 		examples()[kind].raise(w)

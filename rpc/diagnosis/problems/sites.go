@@ -99,11 +99,15 @@ func (s *scan) checkSites() {
 	for _, ref := range s.apps {
 		key := appKey(notifypb.TypeApp, ref, "requests")
 		d := s.State.ServingDeployment(ref)
-		switch {
-		case d == nil:
-		case len(s.Vitals) == 0 || s.State.Site(ref).GetMaintenance() != nil:
+		if d == nil {
+			continue
+		}
+
+		// The refusals of an overloaded app count as failed requests, and have their own problem.
+		isOverloaded := s.checkOverload(ref, byApp[AppName(ref)])
+		if isOverloaded || len(s.Vitals) == 0 || s.State.Site(ref).GetMaintenance() != nil {
 			s.unknown(key)
-		default:
+		} else {
 			s.checkSite(key, d, byApp[AppName(ref)])
 		}
 	}
