@@ -324,11 +324,11 @@ uninstall: ## remove them again, but no configuration or data
 
 .PHONY: bench
 bench: setup-bench build bench-tools ## run benchmarks: make bench BENCH=write, or make bench-write
-	@[[ -n "$(BENCH)" && -z "$(filter url,$(BENCH))" ]] || test/bench/setup
+	@[[ -n "$(BENCH)" && -z "$(filter url overload,$(BENCH))" ]] || test/bench/setup
 	$(bench) $(BENCH)
 
 bench-%: setup-bench build bench-tools
-	@[[ $* != url ]] || test/bench/setup
+	@[[ $* != url && $* != overload ]] || test/bench/setup
 	$(bench) $*
 
 # It needs machines, and no peer.

@@ -6,7 +6,7 @@
 //
 //	go run ./test/bench [-v] [-against=FOLDER] [NAME...]
 //
-// Without names it runs every benchmark but "release", "visitor", "update" and "data", which take long, and "docker".
+// Without names it runs every benchmark but "overload", "release", "visitor", "update" and "data", which take long, and "docker".
 // The benchmarks "url", "update", "data" and "docker" start engines in namespaces of their own, so they need root.
 // It exits with 1 when a bar was missed.
 // With -v it also prints rows that explain others: where the CPU went, and how
@@ -82,6 +82,7 @@ func (o options) benchmarks() []benchmark {
 		{name: "logs", run: measureLogs},
 		{name: urlName, run: o.inTurns(rounds, measureURL)},
 		{name: "burst", run: measureBurst},
+		{name: "overload", run: measureOverload, long: true},
 		{name: "partial", run: measurePartial, long: true},
 		{name: "release", run: measureRelease, long: true},
 		{name: sleepName, run: measureSleep, long: true},
@@ -101,6 +102,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == webCommand {
 		os.Exit(serveWeb(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == workersCommand {
+		os.Exit(serveWithWorkers())
 	}
 	if len(os.Args) > 3 && os.Args[1] == proxyCommand {
 		os.Exit(serveProxy(os.Args[2], os.Args[3]))

@@ -23,9 +23,11 @@ const (
 const swarmScript = `for n in 1 2 3; do ip address replace 198.18.0.$n/24 dev docker0; done
 [ "$(docker info --format='{{.Swarm.ControlAvailable}}')" = true ] || docker swarm init --advertise-addr=198.18.0.1`
 
+const certificateScript = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=bench \
+	-addext subjectAltName=DNS:` + webHost + `,DNS:` + farHost + ` -keyout key.pem -out cert.pem 2>&1`
+
 // imageScript makes a certificate, and an image with the program in $0.
-const imageScript = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=bench \
-	-addext subjectAltName=DNS:` + webHost + `,DNS:` + farHost + ` -keyout key.pem -out cert.pem 2>&1
+const imageScript = certificateScript + `
 cp "$0" bench
 printf 'FROM busybox\nCOPY bench cert.pem key.pem /\nCMD ["/bench", "` + webCommand + `", "/cert.pem", "/key.pem"]\n' >Dockerfile`
 
