@@ -20,8 +20,9 @@ const (
 	maxSpooled = 128 << 20
 	// pieceCost is added for each piece that is kept, so that a trickle of single bytes is bounded too.
 	pieceCost = 64
-	// spoolAfter is how long an answer passes through before the rest of it is read ahead. Most have ended by then.
-	spoolAfter = 50 * time.Millisecond
+	// spoolAfter is how long an answer passes through before the rest of it is read ahead. That costs a copy of
+	// each byte, and the answers to fast clients have ended by then, also on busy cores.
+	spoolAfter = 300 * time.Millisecond
 )
 
 // charge counts a piece toward maxSpooled, and returns its cost. It also reports whether there is room for another.
