@@ -104,13 +104,15 @@ func TestInitWithBlockedOutput(t *testing.T) {
 		var taken, pid int
 		var since time.Time // of when nothing more was taken
 		p.until("the child to be held back", func() bool {
-			fields := strings.Fields(p.err.String())
-			if len(fields) < 4 || !strings.HasSuffix(p.err.String(), "\n") {
+			// On busy cores, the entrypoint's own warnings stand between the child's lines.
+			before := taken
+			for line := range strings.Lines(p.err.String()) {
+				_, _ = fmt.Sscanf(line, "pid %d\n", &pid)
+				_, _ = fmt.Sscanf(line, "taken %d\n", &taken)
+			}
+			if taken == 0 {
 				return false
 			}
-			_, _ = fmt.Sscan(fields[1], &pid)
-			before := taken
-			_, _ = fmt.Sscan(fields[len(fields)-1], &taken)
 			if taken != before || !writesOutput(pid) {
 				since = time.Now()
 			}
