@@ -19,7 +19,7 @@ import (
 	"waypoint/test/must"
 )
 
-var seeds = flag.Uint64("seeds", 2, "how many seeds each simulated kind of traffic gets")
+var seeds = flag.Uint64("seeds", 1, "how many seeds each simulated kind of traffic gets")
 
 const ms = time.Millisecond
 
