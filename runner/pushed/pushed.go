@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"waypoint/api/deploymentpb"
+	"waypoint/internal/within"
 	"waypoint/runner/projectfile/monorepo"
 )
 
@@ -33,24 +34,45 @@ type Commit struct {
 	changed map[string][]string // by the commit that was compared
 }
 
-// Paths returns all that some globs in the repository stand for. A package of a monorepo brings what it is built from.
+// Paths returns all that some globs in the repository stand for. A glob that reaches into a package of a monorepo brings
+// what that package is built from.
 func (c *Commit) Paths(globs ...string) []string {
 	all := slices.Clone(globs)
-	for _, glob := range globs {
-		dirs, _ := filepath.Glob(filepath.Join(c.Root, glob)) // An invalid glob matches only itself.
-		for _, dir := range dirs {
-			repo, member := monorepo.Find(c.Root, dir)
-			if repo == nil {
+	for _, dir := range c.directoriesAlong(globs) {
+		repo, _ := monorepo.Find(dir, dir)
+		if repo == nil {
+			continue
+		}
+
+		relative, _ := filepath.Rel(c.Root, dir) // Both are absolute.
+		root := filepath.ToSlash(relative)
+		for _, member := range repo.Packages {
+			if !Touches(globs, path.Join(root, member.Dir)) {
 				continue
 			}
-
-			root, _ := filepath.Rel(c.Root, repo.Root) // Both are absolute.
-			for _, input := range repo.Inputs(member) {
-				all = append(all, path.Join(filepath.ToSlash(root), input))
+			for _, input := range repo.Inputs(member.Dir) {
+				all = append(all, path.Join(root, input))
 			}
 		}
 	}
-	return all
+
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// directoriesAlong returns the root, and all that the globs match or lead through. Any of them may be that of a monorepo.
+func (c *Commit) directoriesAlong(globs []string) []string {
+	dirs := []string{c.Root}
+	for _, glob := range globs {
+		for prefix := path.Clean("/" + glob); prefix != "/"; prefix = path.Dir(prefix) {
+			matches, _ := filepath.Glob(filepath.Join(c.Root, prefix)) // An invalid glob matches only itself.
+			dirs = append(dirs, matches...)
+		}
+	}
+
+	// A stranger's repository may have links to anywhere.
+	slices.Sort(dirs)
+	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return !within.Dir(c.Root, dir) })
 }
 
 // Concerns reports whether the commit changes any of the paths for an app. It does not if they are as in the version that

@@ -6,10 +6,10 @@ package monorepo
 
 import (
 	"encoding/json"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v2"
 
@@ -28,6 +28,8 @@ const (
 type Repo struct {
 	Root     string    // absolute
 	Packages []Package // sorted by directory, without the root's own
+
+	own Package // the root's; all packages can import what it installs
 }
 
 // Package is a member of a workspace.
@@ -36,6 +38,7 @@ type Package struct {
 	Dir  string // relative to the root, with slashes
 
 	dependencies []string // the names of all packages that it installs
+	linked       []string // the directories of those that it names by their paths, relative to the root
 }
 
 // manifest is a package.json.
@@ -70,19 +73,46 @@ func read(root string) *Repo {
 		if json.Unmarshal(repo.file(path.Join(dir, manifestFile)), &m) != nil {
 			continue // It is no package, or its package manager reports the mistake.
 		}
-
-		p := Package{Name: m.Name, Dir: dir}
-		for _, kind := range []map[string]json.RawMessage{m.Dependencies, m.DevDependencies, m.PeerDependencies, m.OptionalDependencies} {
-			p.dependencies = slices.AppendSeq(p.dependencies, maps.Keys(kind))
-		}
-		slices.Sort(p.dependencies)
-		repo.Packages = append(repo.Packages, p)
+		repo.Packages = append(repo.Packages, m.describe(dir))
 	}
-
 	if len(repo.Packages) == 0 {
 		return nil
 	}
+
+	var own manifest
+	_ = json.Unmarshal(repo.file(manifestFile), &own) // pnpm needs no such file.
+	repo.own = own.describe(".")
 	return repo
+}
+
+// describe returns the package of a manifest in a directory.
+func (m manifest) describe(dir string) Package {
+	p := Package{Name: m.Name, Dir: dir}
+	for _, kind := range []map[string]json.RawMessage{m.Dependencies, m.DevDependencies, m.PeerDependencies, m.OptionalDependencies} {
+		for name, value := range kind {
+			var version string
+			_ = json.Unmarshal(value, &version) // The package manager reports any other type.
+			p.addDependency(name, version)
+		}
+	}
+	slices.Sort(p.dependencies)
+	slices.Sort(p.linked)
+	return p
+}
+
+// addDependency adds an entry of a manifest. Its version can name another package than its key does: see
+// https://pnpm.io/workspaces#referencing-workspace-packages-through-aliases.
+func (p *Package) addDependency(name, version string) {
+	protocol, target, _ := strings.Cut(version, ":")
+	aliasEnd := strings.LastIndex(target, "@") // The name of a scope begins with that sign too.
+	switch {
+	case protocol == "file", protocol == "link", protocol == "portal", protocol == "workspace" && strings.HasPrefix(target, "."):
+		p.linked = append(p.linked, path.Join(p.Dir, target))
+	case protocol == "workspace" && aliasEnd > 0:
+		p.dependencies = append(p.dependencies, target[:aliasEnd])
+	default:
+		p.dependencies = append(p.dependencies, name)
+	}
 }
 
 // patterns returns the globs for the directories of packages. Yarn also accepts them in an object.
@@ -116,39 +146,44 @@ func (r *Repo) Has(dir string) bool {
 }
 
 // Used returns the packages that the one in a directory uses, also through others. Each follows those that it uses.
-func (r *Repo) Used(dir string) (used []Package) {
-	byName := map[string]Package{}
+func (r *Repo) Used(dir string) []Package { return r.usedBy(dir, Package{}) }
+
+// usedBy is Used, with what another package uses in addition.
+func (r *Repo) usedBy(dir string, other Package) (used []Package) {
+	byName, byDir := map[string]Package{}, map[string]Package{}
 	for _, p := range r.Packages {
-		byName[p.Name] = p
+		byName[p.Name], byDir[p.Dir] = p, p
 	}
 
 	isSeen := map[string]bool{dir: true}
 	var visit func(Package)
-	visit = func(user Package) {
-		for _, name := range user.dependencies {
-			if p, isMember := byName[name]; isMember && !isSeen[p.Dir] {
+	follow := func(keys []string, members map[string]Package) {
+		for _, key := range keys {
+			if p, isMember := members[key]; isMember && !isSeen[p.Dir] {
 				isSeen[p.Dir] = true
 				visit(p)
 				used = append(used, p)
 			}
 		}
 	}
-	for _, p := range r.Packages {
-		if p.Dir == dir {
-			visit(p)
-		}
+	visit = func(user Package) {
+		follow(user.dependencies, byName)
+		follow(user.linked, byDir)
 	}
+
+	visit(byDir[dir])
+	visit(other)
 	return used
 }
 
 // Inputs returns what the package in a directory is built from besides that directory, as globs below the root. These are
-// the packages that it uses, and the root's lock file and settings.
+// the packages that it or the root uses, and the root's lock file and settings.
 func (r *Repo) Inputs(dir string) []string {
 	inputs := []string{
 		manifestFile, pnpmFile, "package-lock.json", "npm-shrinkwrap.json", "pnpm-lock.yaml", "yarn.lock", "bun.lock*",
 		".npmrc", ".yarnrc*", ".yarn", ".pnpmfile.*", "bunfig.toml", "patches", "tsconfig*.json", "turbo.json", ".dockerignore",
 	}
-	for _, p := range r.Used(dir) {
+	for _, p := range r.usedBy(dir, r.own) {
 		inputs = append(inputs, p.Dir)
 	}
 	return inputs
