@@ -37,7 +37,7 @@ func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment
 		// The first crash has the cause. A later instance may only just have begun.
 		if o.Spec.UpdatesImages() && !isRecorded {
 			isRecorded = text != ""
-			o.UpdateStage(jobpb.OutputStage, d.GetApp().GetApp(), jobpb.StageState_STAGE_STATE_SUCCEEDED, text)
+			o.UpdateStage(jobpb.OutputStage, d.GetApp().GetApp(), jobpb.StageState_STAGE_STATE_SUCCEEDED, beforeRestart(text))
 		}
 		wantsPID1 = wantsPID1 || asksForPID1(text)
 		shortage = cmp.Or(shortage, memoryShortage(text))
@@ -47,6 +47,16 @@ func showLastLines(ctx context.Context, o *operation, d *deploymentpb.Deployment
 			"set %s=1 in the static environment of app %q\n", plugin.EnvYield, d.GetApp().GetApp())
 	}
 	return shortage
+}
+
+// beforeRestart returns the lines up to the last crash after which the entrypoint has started the app again. A notification
+// has room only for their end, and the next run may only just have begun.
+func beforeRestart(output string) string {
+	const restartLine = "\nthe command exited with code "
+	if at := strings.LastIndex(output, restartLine); at > 0 {
+		return output[:at]
+	}
+	return output
 }
 
 // asksForPID1 reports whether a program has complained that it is not the first process. It returns false if the

@@ -17,3 +17,17 @@ func TestComplaintsAboutNotBeingPID1(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLinesOfACrashEndBeforeTheRestart(t *testing.T) {
+	const restart = "the command exited with code 1: starting it again in 1s"
+	for output, want := range map[string]string{
+		"starting\nfailed":                         "starting\nfailed",
+		"failed\n" + restart + "\nstarting":        "failed",
+		restart + "\nfailed":                       restart + "\nfailed",
+		restart + "\nfailed\n" + restart + "\nnew": restart + "\nfailed",
+	} {
+		if got := beforeRestart(output); got != want {
+			t.Errorf("beforeRestart(%q) = %q, want %q", output, got, want)
+		}
+	}
+}
